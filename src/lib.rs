@@ -19,7 +19,7 @@ pub mod output;
 pub mod process;
 
 use cli::backup::{Backup, BackupVerb};
-use cli::galera::{Galera, GaleraVerb};
+use cli::galera::{GaleraArgs, GaleraVerb};
 use cli::pvc::{Pvc, PvcVerb};
 use cli::{Request, Verb};
 use failure::Exit;
@@ -57,9 +57,13 @@ fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Ex
         Verb::Status(args) if args.settled => commands::settled::run(request, args, process, printer),
         Verb::Status(args) if args.watch => commands::watch::run(request, args, process, printer),
         Verb::Sql(args) => commands::sql::run(request, args, process, printer),
-        Verb::Galera(Galera { verb: GaleraVerb::Grastate(args) }) => commands::galera::grastate(request, args, process, printer),
-        Verb::Galera(Galera { verb: GaleraVerb::Recover(args) }) => commands::operation::recover(request, args, process, printer),
-        Verb::Galera(Galera { verb: GaleraVerb::Bootstrap(args) }) => {
+        Verb::Galera(GaleraArgs { verb: GaleraVerb::Grastate(args) }) => {
+            commands::galera::grastate(request, args, process, printer)
+        }
+        Verb::Galera(GaleraArgs { verb: GaleraVerb::Recover(args) }) => {
+            commands::operation::recover(request, args, process, printer)
+        }
+        Verb::Galera(GaleraArgs { verb: GaleraVerb::Bootstrap(args) }) => {
             commands::operation::bootstrap(request, args, process, printer)
         }
         Verb::Stop(args) => commands::operation::stop(request, args, process, printer),

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use kubectl_mariadb::api::PodRef;
 use kubectl_mariadb::api::objects::{Scope, get_stateful_set};
 use kubectl_mariadb::api::script;
-use kubectl_mariadb::api::session::Session;
+use kubectl_mariadb::api::session::ExecSession;
 use kubectl_mariadb::failure::Exit;
 use kubectl_mariadb::model::fact::{Fact, Obstacle, Why};
 use kubectl_mariadb::model::kubernetes::NodeReady;
@@ -244,7 +244,7 @@ async fn a_session_takes_every_sample_through_one_exec() {
     let script = probe::script(&layout, probe::Observations::Session);
     let pod = PodRef { namespace: "shop".into(), name: "db-0".into(), container: layout.container };
     let limit = Duration::from_secs(5);
-    let mut session = Session::open(&api, &pod, &script::LOADER, script.as_bytes(), probe::END, limit).await.unwrap();
+    let mut session = ExecSession::open(&api, &pod, &script::LOADER, script.as_bytes(), probe::END, limit).await.unwrap();
     for expected in [10, 11, 12] {
         let mut sample = session.sample(limit).await.unwrap();
         sample.extend(probe::END.as_bytes());

@@ -7,7 +7,7 @@ use kubectl_mariadb::api::objects::Scope;
 use kubectl_mariadb::model::fact::{Fact, Why};
 use kubectl_mariadb::model::manager::{Manager, Operator};
 use kubectl_mariadb::model::names::{Ordinal, Target};
-use kubectl_mariadb::model::operator::{ApiGroup, BackupKind, Mode};
+use kubectl_mariadb::model::operator::{ApiGroup, BackupKind, ClusterMode};
 use kubectl_mariadb::observe::{self, Depth};
 use kubectl_mariadb::process::Clock;
 use serde_json::json;
@@ -45,7 +45,7 @@ async fn an_operator_is_read_with_what_it_believes() {
     let operator = operator(&manager);
     assert_eq!((operator.group, operator.owns), (ApiGroup::MariaDb, true));
     let view = operator.view.known().unwrap();
-    assert_eq!((view.spec.mode, view.spec.primary_index), (Mode::Galera, Some(Ordinal(0))));
+    assert_eq!((view.spec.mode, view.spec.primary_index), (ClusterMode::Galera, Some(Ordinal(0))));
     assert_eq!(view.spec.force_bootstrap_in.as_deref(), Some("db-1"));
     assert_eq!(view.spec.min_cluster_size.as_deref(), Some("1"));
     assert_eq!(view.data_plane().map(|version| version.to_string()).as_deref(), Some("26.10.1"));

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::Command;
 use futures::stream::{self, StreamExt as _};
-use kubectl_mariadb::cli::manual::{self, ALWAYS, Page};
+use kubectl_mariadb::cli::manual::{self, ALWAYS, ManualPage};
 
 use crate::rights::{
     controlled, crashed, diverged, fleet, hangs, led_by_another, operated, replicating, scaled_in, without_node,
@@ -186,7 +186,7 @@ fn without_progress(text: &str) -> String {
 const COMMON: [&str; 4] = ["help", "yes", "dry_run", "show_requests"];
 
 /// Its text, its own options, examples and exit codes.
-async fn section(whole: &Command, page: &Page) -> String {
+async fn section(whole: &Command, page: &ManualPage) -> String {
     let mut command = command_of(whole, &words(page.command)).clone();
     let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
     let name = format!("kubectl mariadb {}", page.command);

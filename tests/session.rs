@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kubectl_mariadb::api::PodRef;
-use kubectl_mariadb::api::session::Session;
+use kubectl_mariadb::api::session::ExecSession;
 use kubectl_mariadb::model::fact::Why;
 
 use crate::support::{Answer, Exec, Protocol, Server};
@@ -14,12 +14,12 @@ fn pod() -> PodRef {
     PodRef { namespace: "shop".into(), name: "db-0".into(), container: "mariadb".into() }
 }
 
-async fn serving<F>(protocol: Protocol, container: impl Fn(Exec) -> F + Clone + Send + Sync + 'static) -> (Server, Session)
+async fn serving<F>(protocol: Protocol, container: impl Fn(Exec) -> F + Clone + Send + Sync + 'static) -> (Server, ExecSession)
 where
     F: Future<Output = ()> + Send + 'static,
 {
     let server = Server::builder().protocol(protocol).start(move |_| Answer::exec(container.clone())).await;
-    let session = Session::open(&server.api().await, &pod(), &["sh"], b"script\n--go\n", "--end", LIMIT).await.unwrap();
+    let session = ExecSession::open(&server.api().await, &pod(), &["sh"], b"script\n--go\n", "--end", LIMIT).await.unwrap();
     (server, session)
 }
 
@@ -142,6 +142,6 @@ async fn dropping_it_ends_the_connection() {
 #[tokio::test]
 async fn a_refused_exec_opens_no_session() {
     let server = Server::start(|_| Answer::error(403, "forbidden")).await;
-    let opened = Session::open(&server.api().await, &pod(), &["sh"], b"", "--end", LIMIT).await;
+    let opened = ExecSession::open(&server.api().await, &pod(), &["sh"], b"", "--end", LIMIT).await;
     assert_eq!(opened.err(), Some(Why::Forbidden("get pods/exec in namespace shop".into())));
 }

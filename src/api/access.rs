@@ -14,7 +14,7 @@ use super::flags::ConnectionFlags;
 
 /// The entries in use, with the flags applied.
 #[derive(Debug, Default)]
-pub(super) struct Access {
+pub(super) struct KubeconfigAccess {
     pub cluster: Cluster,
     pub user: AuthInfo,
     pub namespace: String,
@@ -29,11 +29,11 @@ pub(super) fn resolve(
     env: &BTreeMap<String, String>,
     home: Option<&Path>,
     service_account: &Path,
-) -> Result<Access, Failure> {
+) -> Result<KubeconfigAccess, Failure> {
     let kubeconfig = load(flags, env, home)?;
     let mut access = match from_kubeconfig(&kubeconfig, flags)? {
         Some(access) => access,
-        None if flags.server.is_some() => Access::default(),
+        None if flags.server.is_some() => KubeconfigAccess::default(),
         None => in_cluster(env, service_account).ok_or_else(nowhere)?,
     };
     apply_to_cluster(&mut access.cluster, flags)?;
@@ -98,7 +98,7 @@ fn one_line(problem: &KubeconfigError) -> String {
 }
 
 /// The entries that the flags or the current context name. `None`: there are none.
-fn from_kubeconfig(kubeconfig: &Kubeconfig, flags: &ConnectionFlags) -> Result<Option<Access>, Failure> {
+fn from_kubeconfig(kubeconfig: &Kubeconfig, flags: &ConnectionFlags) -> Result<Option<KubeconfigAccess>, Failure> {
     let context = match flags.context.as_ref().or(kubeconfig.current_context.as_ref()) {
         Some(name) => find("context", name, kubeconfig.contexts.iter().map(|entry| (&entry.name, &entry.context)))?,
         None if flags.cluster.is_none() && flags.user.is_none() => return no_context(kubeconfig, flags),
@@ -113,10 +113,10 @@ fn from_kubeconfig(kubeconfig: &Kubeconfig, flags: &ConnectionFlags) -> Result<O
         Some(name) => find("user", name, kubeconfig.auth_infos.iter().map(|entry| (&entry.name, &entry.auth_info)))?,
         None => AuthInfo::default(),
     };
-    Ok(Some(Access { cluster, user, namespace: context.namespace.unwrap_or_default() }))
+    Ok(Some(KubeconfigAccess { cluster, user, namespace: context.namespace.unwrap_or_default() }))
 }
 
-fn no_context(kubeconfig: &Kubeconfig, flags: &ConnectionFlags) -> Result<Option<Access>, Failure> {
+fn no_context(kubeconfig: &Kubeconfig, flags: &ConnectionFlags) -> Result<Option<KubeconfigAccess>, Failure> {
     if kubeconfig.contexts.is_empty() || flags.server.is_some() {
         return Ok(None);
     }
@@ -142,7 +142,7 @@ fn listing<'a>(names: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// The service account, if this program runs in a pod.
-fn in_cluster(env: &BTreeMap<String, String>, service_account: &Path) -> Option<Access> {
+fn in_cluster(env: &BTreeMap<String, String>, service_account: &Path) -> Option<KubeconfigAccess> {
     let variable = |name: &str| env.get(name).filter(|value| !value.is_empty());
     let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
     let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
@@ -151,7 +151,7 @@ fn in_cluster(env: &BTreeMap<String, String>, service_account: &Path) -> Option<
         return None;
     }
     let namespace = variable("POD_NAMESPACE").cloned().or_else(|| std::fs::read_to_string(file("namespace")).ok());
-    Some(Access {
+    Some(KubeconfigAccess {
         cluster: Cluster {
             server: Some(format!("https://{host}:{port}")),
             certificate_authority: Some(file("ca.crt").to_string_lossy().into_owned()),

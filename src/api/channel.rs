@@ -13,7 +13,7 @@ use tokio_tungstenite::tungstenite::{Bytes, Error as SocketError, Message};
 use crate::model::fact::Why;
 
 use super::trouble::Trouble;
-use super::{Api, Ask, PodRef};
+use super::{Api, ApiRequest, PodRef};
 
 pub(super) mod duplex;
 
@@ -29,7 +29,7 @@ const CHUNK: usize = 32 * 1024;
 type Socket = WebSocketStream<hyper_util::rt::TokioIo<hyper::upgrade::Upgraded>>;
 
 /// An exec that was accepted by the API server.
-pub(super) struct Channel {
+pub(super) struct ExecChannel {
     socket: Socket,
     /// v5: stdin can be ended without closing everything.
     can_end_stdin: bool,
@@ -60,11 +60,16 @@ pub(super) struct NotOpened {
     pub never_ran: bool,
 }
 
-impl Channel {
+impl ExecChannel {
     /// Requests the exec, and waits for the upgrade. The caller sets a time limit.
     pub(super) async fn open(api: &Api, pod: &PodRef, argv: &[&str]) -> Result<Self, NotOpened> {
-        let ask =
-            Ask { verb: "get", group: "/api/v1", resource: "pods/exec", namespace: Some(&pod.namespace), name: Some(&pod.name) };
+        let ask = ApiRequest {
+            verb: "get",
+            group: "/api/v1",
+            resource: "pods/exec",
+            namespace: Some(&pod.namespace),
+            name: Some(&pod.name),
+        };
         let refused = |trouble: Trouble| NotOpened { never_ran: never_ran(&trouble), why: why(trouble, pod) };
         let params = AttachParams { container: Some(pod.container.clone()), stdin: true, ..AttachParams::default() };
         let request = Request::new(ask.path().map_err(refused)?).exec(&pod.name, argv.iter().copied(), &params);
@@ -177,11 +182,11 @@ struct StatusFrame {
 #[derive(Deserialize)]
 struct Details {
     #[serde(default)]
-    causes: Vec<Cause>,
+    causes: Vec<StatusCause>,
 }
 
 #[derive(Deserialize)]
-struct Cause {
+struct StatusCause {
     #[serde(default)]
     reason: String,
     #[serde(default)]

@@ -12,7 +12,7 @@ use rustls_pki_types::pem::PemObject as _;
 
 use crate::failure::{Failure, Kind};
 
-use super::access::{self, Access};
+use super::access::{self, KubeconfigAccess};
 use super::credential::{Credential, Plugin};
 use super::flags::ConnectionFlags;
 use super::link::Link;
@@ -33,7 +33,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// [`Kind::Usage`] if flags or kubeconfig contain nothing usable, [`Kind::Unauthorized`] if the credential plugin fails.
 pub async fn connect(flags: &ConnectionFlags, env: &BTreeMap<String, String>, home: Option<&Path>) -> Result<Api, Failure> {
     let access = access::resolve(flags, env, home, Path::new(SERVICE_ACCOUNT))?;
-    let Access { cluster, mut user, namespace } = access;
+    let KubeconfigAccess { cluster, mut user, namespace } = access;
     let server = cluster.server.clone().unwrap_or_default();
     let url = parse_server(&server)?;
 

@@ -46,7 +46,7 @@ pub(super) struct Credential {
 
 /// The last credential from the plugin.
 struct Issued {
-    status: Status,
+    status: CredentialStatus,
     issue: Issue,
 }
 
@@ -55,19 +55,19 @@ struct Issued {
 pub(super) struct Issue(u64);
 
 impl Issued {
-    fn replace(&mut self, status: Status) {
+    fn replace(&mut self, status: CredentialStatus) {
         *self = Self { status, issue: Issue(self.issue.0 + 1) };
     }
 }
 
 #[derive(Deserialize)]
 struct ExecCredential {
-    status: Option<Status>,
+    status: Option<CredentialStatus>,
 }
 
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Status {
+struct CredentialStatus {
     expiration_timestamp: Option<Timestamp>,
     token: Option<String>,
     client_certificate_data: Option<String>,
@@ -111,7 +111,7 @@ impl Credential {
 
     /// A client certificate and its key in PEM, if the plugin returned one.
     pub(super) async fn certificate(&self) -> Option<(String, String)> {
-        let Status { client_certificate_data, client_key_data, .. } = &self.current.lock().await.status;
+        let CredentialStatus { client_certificate_data, client_key_data, .. } = &self.current.lock().await.status;
         client_certificate_data.clone().zip(client_key_data.clone())
     }
 
@@ -196,7 +196,7 @@ impl Plugin {
         self.exec.command.as_deref().unwrap_or_default()
     }
 
-    async fn run(&self) -> Result<Status, PluginError> {
+    async fn run(&self) -> Result<CredentialStatus, PluginError> {
         let interactive = self.interactive()?;
         let limit = if interactive { INTERACTIVE_LIMIT } else { QUIET_LIMIT };
         let output = tokio::time::timeout(limit, self.prepared(interactive)?.output()).await.map_err(|_| {
@@ -244,7 +244,7 @@ impl Plugin {
         Ok(command)
     }
 
-    fn read(&self, output: &Output) -> Result<Status, PluginError> {
+    fn read(&self, output: &Output) -> Result<CredentialStatus, PluginError> {
         if !output.status.success() {
             let words = String::from_utf8_lossy(&output.stderr);
             let words = words.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("it gave no reason");

@@ -11,7 +11,7 @@ use crate::model::gitops::GitOps;
 use crate::model::operator::ApiGroup;
 
 use super::writes::{Resource, read};
-use super::{Api, Ask, objects};
+use super::{Api, ApiRequest, objects};
 
 const HORIZONTAL: (&str, &str) = ("/apis/autoscaling/v2", "horizontalpodautoscalers");
 const VERTICAL: (&str, &str) = ("/apis/autoscaling.k8s.io/v1", "verticalpodautoscalers");
@@ -27,21 +27,21 @@ struct Scaler {
 struct ScalerMetadata {
     name: String,
     #[serde(default)]
-    owner_references: Vec<Reference>,
+    owner_references: Vec<ScalerTarget>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ScalerSpec {
     /// In a HorizontalPodAutoscaler.
-    scale_target_ref: Option<Reference>,
+    scale_target_ref: Option<ScalerTarget>,
     /// In a VerticalPodAutoscaler.
-    target_ref: Option<Reference>,
+    target_ref: Option<ScalerTarget>,
     update_policy: Option<UpdatePolicy>,
 }
 
 #[derive(Deserialize)]
-struct Reference {
+struct ScalerTarget {
     kind: String,
     name: String,
 }
@@ -83,7 +83,7 @@ async fn autoscalers(
     kind: (&'static str, &'static str),
     of: impl Fn(Scaler) -> Option<Autoscaler>,
 ) -> Fact<Vec<Autoscaler>> {
-    let ask = Ask { verb: "list", group: kind.0, resource: kind.1, namespace: Some(namespace), name: None };
+    let ask = ApiRequest { verb: "list", group: kind.0, resource: kind.1, namespace: Some(namespace), name: None };
     match objects::list::<Scaler>(api, &ask, ListParams::default()).await {
         Ok(scalers) => Fact::Known(scalers.into_iter().filter_map(of).collect()),
         // Not installed.
@@ -92,7 +92,7 @@ async fn autoscalers(
     }
 }
 
-impl Reference {
+impl ScalerTarget {
     fn is(&self, set: &str) -> bool {
         matches!(self.kind.as_str(), "StatefulSet" | "MariaDB") && self.name == set
     }

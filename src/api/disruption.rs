@@ -14,11 +14,11 @@ use crate::model::kubernetes::ZONE;
 use super::objects::{Pods, Scope, list, listing};
 use super::raw::Named;
 use super::trouble::Trouble;
-use super::{Api, Ask};
+use super::{Api, ApiRequest};
 
 #[derive(Deserialize)]
 struct RawBudget {
-    metadata: Meta,
+    metadata: OwnedMetadata,
     #[serde(default)]
     spec: BudgetSpec,
     #[serde(default)]
@@ -28,7 +28,7 @@ struct RawBudget {
 /// The fields that show to which object it belongs.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Meta {
+struct OwnedMetadata {
     name: String,
     namespace: String,
     generation: i64,
@@ -37,7 +37,7 @@ struct Meta {
 
 #[derive(Deserialize)]
 struct Labelled {
-    metadata: Meta,
+    metadata: OwnedMetadata,
 }
 
 #[derive(Default, Deserialize)]
@@ -57,11 +57,11 @@ struct BudgetStatus {
 #[serde(rename_all = "camelCase", default)]
 struct Selector {
     match_labels: BTreeMap<String, String>,
-    match_expressions: Vec<Expression>,
+    match_expressions: Vec<SelectorExpression>,
 }
 
 #[derive(Deserialize)]
-struct Expression {
+struct SelectorExpression {
     key: String,
     operator: String,
     #[serde(default)]
@@ -72,7 +72,7 @@ impl Selector {
     /// The rules of `metav1.LabelSelector`: an empty one matches everything.
     fn finds(&self, labels: &BTreeMap<String, String>) -> bool {
         let equal = self.match_labels.iter().all(|(key, value)| labels.get(key) == Some(value));
-        let holds = |expression: &Expression| {
+        let holds = |expression: &SelectorExpression| {
             let value = labels.get(&expression.key);
             let among = value.is_some_and(|value| expression.values.contains(value));
             match expression.operator.as_str() {
@@ -117,23 +117,23 @@ fn into_model(budget: RawBudget, pods: &[Labelled]) -> Budget {
 }
 
 #[derive(Deserialize)]
-struct RawVolume {
-    metadata: Meta,
+struct PinnedVolume {
+    metadata: OwnedMetadata,
     #[serde(default)]
-    spec: VolumeSpec,
+    spec: PinnedVolumeSpec,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct VolumeSpec {
+struct PinnedVolumeSpec {
     local: Option<serde::de::IgnoredAny>,
     host_path: Option<serde::de::IgnoredAny>,
-    node_affinity: NodeAffinity,
+    node_affinity: VolumeNodeAffinity,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct NodeAffinity {
+struct VolumeNodeAffinity {
     required: Terms,
 }
 
@@ -147,12 +147,13 @@ struct Terms {
 #[serde(rename_all = "camelCase")]
 struct Term {
     #[serde(default)]
-    match_expressions: Vec<Expression>,
+    match_expressions: Vec<SelectorExpression>,
 }
 
-impl RawVolume {
+impl PinnedVolume {
     fn into_model(self) -> Option<LocalVolume> {
-        let by_host = |expression: &&Expression| expression.key == "kubernetes.io/hostname" && expression.operator == "In";
+        let by_host =
+            |expression: &&SelectorExpression| expression.key == "kubernetes.io/hostname" && expression.operator == "In";
         let terms = self.spec.node_affinity.required.node_selector_terms;
         let hosts = terms.iter().flat_map(|term| &term.match_expressions).filter(by_host);
         let nodes: Vec<String> = hosts.flat_map(|expression| &expression.values).cloned().collect();
@@ -172,8 +173,8 @@ impl RawVolume {
 /// The volumes that are on the disk of a node.
 pub async fn get_local_volumes(api: &Api, names: impl IntoIterator<Item = &str>) -> Fact<Vec<LocalVolume>> {
     let gets = names.into_iter().map(|name| async move {
-        let ask = Ask { verb: "get", group: "/api/v1", resource: "persistentvolumes", namespace: None, name: Some(name) };
-        api.get::<RawVolume>(&ask).await
+        let ask = ApiRequest { verb: "get", group: "/api/v1", resource: "persistentvolumes", namespace: None, name: Some(name) };
+        api.get::<PinnedVolume>(&ask).await
     });
     let mut local = Vec::new();
     for found in join_all(gets).await {
@@ -206,7 +207,7 @@ pub async fn list_nodes_of_zone(api: &Api, zone: &str) -> Result<BTreeSet<String
 /// # Errors
 /// [`Kind::NotFound`].
 pub async fn check_node(api: &Api, name: &str) -> Result<(), Failure> {
-    let ask = Ask { verb: "get", group: "/api/v1", resource: "nodes", namespace: None, name: Some(name) };
+    let ask = ApiRequest { verb: "get", group: "/api/v1", resource: "nodes", namespace: None, name: Some(name) };
     match api.get::<Named>(&ask).await {
         Err(trouble) if matches!(trouble.kind, Kind::NotFound | Kind::Usage) => {
             Err(Failure::new(Kind::NotFound, format!("there is no node {name}")).hint("see them with: kubectl get nodes"))
@@ -242,7 +243,7 @@ mod tests {
     #[test]
     fn volumes_on_a_node_are_distinguished_from_others() {
         let kind = |spec: serde_json::Value| {
-            let volume: RawVolume = serde_json::from_value(json!({ "metadata": { "name": "pv-1" }, "spec": spec })).unwrap();
+            let volume: PinnedVolume = serde_json::from_value(json!({ "metadata": { "name": "pv-1" }, "spec": spec })).unwrap();
             volume.into_model().map(|volume| volume.kind)
         };
         assert_eq!(kind(json!({ "local": { "path": "/disk" } })).as_deref(), Some("local"));

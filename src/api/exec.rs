@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use crate::model::fact::Why;
 
-use super::channel::{Arrival, Channel, ChannelEnd, why_from_words};
+use super::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
 use super::{Api, PodRef};
 
 /// How long output may still arrive after the exit code: the API server copies each stream independently.
@@ -70,7 +70,7 @@ async fn limited(
 }
 
 /// Why no more output is expected.
-enum Stop {
+enum OutputEnd {
     Complete,
     TooMuch,
     /// How the connection ended.
@@ -78,7 +78,7 @@ enum Stop {
 }
 
 async fn run(api: &Api, pod: &PodRef, argv: &[&str], stdin: &[u8], last: Option<&str>, max_output: usize) -> ExecEnd {
-    let channel = match Channel::open(api, pod, argv).await {
+    let channel = match ExecChannel::open(api, pod, argv).await {
         Ok(channel) => channel,
         Err(refused) if refused.never_ran => return ExecEnd::Refused(refused.why),
         Err(lost) => return ExecEnd::Lost(lost.why),
@@ -93,12 +93,12 @@ async fn run(api: &Api, pod: &PodRef, argv: &[&str], stdin: &[u8], last: Option<
                 ended = Some(end);
                 status.notify_one();
             }
-            Err(how) => return Some(Stop::Ended(how)),
+            Err(how) => return Some(OutputEnd::Ended(how)),
         }
         if stdout.len() + stderr.len() > max_output {
-            return Some(Stop::TooMuch);
+            return Some(OutputEnd::TooMuch);
         }
-        last.is_some_and(|last| ends_with_line(&stdout, last)).then_some(Stop::Complete)
+        last.is_some_and(|last| ends_with_line(&stdout, last)).then_some(OutputEnd::Complete)
     });
     let grace = async {
         status.notified().await;
@@ -106,15 +106,15 @@ async fn run(api: &Api, pod: &PodRef, argv: &[&str], stdin: &[u8], last: Option<
     };
     let stop = tokio::select! {
         stop = collecting => stop,
-        () = grace => Stop::Ended(String::new()),
+        () = grace => OutputEnd::Ended(String::new()),
     };
     match (stop, ended) {
-        (Stop::TooMuch, _) => ExecEnd::Lost(Why::Failed(format!("it wrote more than {max_output} bytes and was stopped"))),
-        (Stop::Complete, _) => ExecEnd::Complete { stdout },
+        (OutputEnd::TooMuch, _) => ExecEnd::Lost(Why::Failed(format!("it wrote more than {max_output} bytes and was stopped"))),
+        (OutputEnd::Complete, _) => ExecEnd::Complete { stdout },
         (_, Some(ChannelEnd::Exited(code))) => ExecEnd::Exited { code, stdout, stderr },
         (_, Some(ChannelEnd::Error { words, never_ran: true })) => ExecEnd::Refused(why_from_words(words)),
         (_, Some(ChannelEnd::Error { words, .. })) => ExecEnd::Lost(why_from_words(words)),
-        (Stop::Ended(how), None) => ExecEnd::Lost(Why::Failed(format!("no exit code arrived: {how}"))),
+        (OutputEnd::Ended(how), None) => ExecEnd::Lost(Why::Failed(format!("no exit code arrived: {how}"))),
     }
 }
 

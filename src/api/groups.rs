@@ -7,24 +7,24 @@ use serde::Deserialize;
 use crate::model::fact::Fact;
 use crate::model::operator::ApiGroup;
 
-use super::{Api, Ask};
+use super::{Api, ApiRequest};
 
 #[derive(Deserialize)]
-struct Groups {
-    groups: Vec<Group>,
+struct DiscoveredGroups {
+    groups: Vec<DiscoveredGroup>,
 }
 
 #[derive(Deserialize)]
-struct Group {
+struct DiscoveredGroup {
     name: String,
 }
 
 /// The groups of mariadb-operator that are served here.
 pub async fn of_operators(api: &Api) -> Fact<BTreeSet<ApiGroup>> {
-    let ask = Ask { verb: "get", group: "", resource: "/apis", namespace: None, name: None };
+    let ask = ApiRequest { verb: "get", group: "", resource: "/apis", namespace: None, name: None };
     let request = http::Request::get("/apis").body(Vec::new()).map_err(kube::core::request::Error::BuildRequest);
-    let said = api.ask::<Groups>(&ask, request).await;
-    let known = |said: Groups| {
+    let said = api.ask::<DiscoveredGroups>(&ask, request).await;
+    let known = |said: DiscoveredGroups| {
         let is_there = |group: &ApiGroup| said.groups.iter().any(|served| served.name == group.name());
         ApiGroup::ALL.into_iter().filter(is_there).collect()
     };

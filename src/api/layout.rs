@@ -18,9 +18,9 @@ pub(super) struct PodTemplate {
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct TemplateSpec {
-    containers: Vec<Container>,
-    init_containers: Vec<Container>,
-    volumes: Vec<Volume>,
+    containers: Vec<LayoutContainer>,
+    init_containers: Vec<LayoutContainer>,
+    volumes: Vec<LayoutVolume>,
     node_name: String,
     node_selector: BTreeMap<String, String>,
     affinity: Affinity,
@@ -28,7 +28,7 @@ struct TemplateSpec {
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Container {
+struct LayoutContainer {
     name: String,
     image: String,
     command: Vec<String>,
@@ -119,7 +119,7 @@ struct VolumeMount {
 
 /// Its name, and one other field that is named after the kind of volume.
 #[derive(Deserialize)]
-struct Volume {
+struct LayoutVolume {
     name: String,
     #[serde(flatten)]
     kind: BTreeMap<String, Value>,
@@ -147,13 +147,13 @@ struct NodeTerms {
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct NodeTerm {
-    match_expressions: Vec<Expression>,
-    match_fields: Vec<Expression>,
+    match_expressions: Vec<NodeExpression>,
+    match_fields: Vec<NodeExpression>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Expression {
+struct NodeExpression {
     key: String,
     operator: String,
     values: Vec<String>,
@@ -176,7 +176,7 @@ impl TemplateSpec {
         // The terms are alternatives; within one term, everything must match.
         let terms = &self.affinity.node_affinity.required.node_selector_terms;
         let by_term = match terms.as_slice() {
-            [term] => term.match_expressions.iter().chain(&term.match_fields).find_map(Expression::node),
+            [term] => term.match_expressions.iter().chain(&term.match_fields).find_map(NodeExpression::node),
             _ => None,
         };
         by_name.or(by_label).or(by_term)
@@ -185,7 +185,7 @@ impl TemplateSpec {
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
-impl Expression {
+impl NodeExpression {
     fn node(&self) -> Option<String> {
         let names_nodes = [HOSTNAME, "metadata.name"].contains(&self.key.as_str()) && self.operator == "In";
         self.values.first().filter(|_| names_nodes && self.values.len() == 1).cloned()
@@ -230,7 +230,7 @@ pub(super) fn resolve(template: &PodTemplate, claim_templates: &[String], labels
 }
 
 /// A Bitnami chart is recognized by its paths and variables; other charts may have the same label.
-fn chart(container: &Container, labels: &BTreeMap<String, String>) -> Option<Chart> {
+fn chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Option<Chart> {
     let has_path = container
         .volume_mounts
         .iter()
@@ -252,7 +252,7 @@ fn chart(container: &Container, labels: &BTreeMap<String, String>) -> Option<Cha
 const GROUP_PORT: u16 = 4567;
 
 /// Signs of Galera, as `where: what`.
-fn galera_signs(container: &Container) -> Vec<String> {
+fn galera_signs(container: &LayoutContainer) -> Vec<String> {
     let port = container.ports.iter().any(|port| port.container_port == GROUP_PORT).then(|| format!("port: {GROUP_PORT}"));
     let speaks = |text: &str| ["wsrep", "galera"].iter().find(|word| text.to_ascii_lowercase().contains(*word)).copied();
     let words = container.command.iter().map(|word| ("command", word)).chain(container.args.iter().map(|word| ("args", word)));
@@ -267,7 +267,7 @@ fn is_datadir(path: &str) -> bool {
 }
 
 /// The kind of a volume, and the PVC that it names.
-fn source(name: &str, volumes: &[Volume], claim_templates: &[String]) -> (VolumeSource, Option<String>) {
+fn source(name: &str, volumes: &[LayoutVolume], claim_templates: &[String]) -> (VolumeSource, Option<String>) {
     if claim_templates.iter().any(|template| template == name) {
         return (VolumeSource::Claim, None);
     }
@@ -286,7 +286,7 @@ fn source(name: &str, volumes: &[Volume], claim_templates: &[String]) -> (Volume
 }
 
 /// Switches by which this container would bootstrap a new cluster at every start, as `where: what`.
-fn bootstrap_switches(container: &Container) -> Vec<String> {
+fn bootstrap_switches(container: &LayoutContainer) -> Vec<String> {
     let words = container.command.iter().map(|word| ("command", word)).chain(container.args.iter().map(|word| ("args", word)));
     let in_words = words.filter_map(|(place, word)| switch_in(word).map(|switch| format!("{place}: {switch}")));
     let in_env = container.env.iter().filter_map(|variable| {

@@ -25,12 +25,12 @@ struct Inner {
     log: LogLayer,
     credential: Option<Credential>,
     /// A client certificate belongs to the connection, so another certificate requires another client.
-    current: Mutex<Current>,
+    current: Mutex<ActiveClient>,
 }
 
 /// The client and the credential of a request.
 #[derive(Clone)]
-pub(super) struct Current {
+pub(super) struct ActiveClient {
     pub client: Client,
     issue: Issue,
 }
@@ -46,12 +46,12 @@ impl Link {
             None => Issue::default(),
         };
         let client = build(&config, credential.as_ref(), &log).await?;
-        let current = Mutex::new(Current { client, issue });
+        let current = Mutex::new(ActiveClient { client, issue });
         Ok(Self(Arc::new(Inner { config, log, credential, current })))
     }
 
     /// First renews a credential that is about to expire. If that fails, the old one is used, and the response of the API server shows why.
-    pub async fn current(&self) -> Current {
+    pub async fn current(&self) -> ActiveClient {
         let Inner { config, log, credential, current } = &*self.0;
         let Some(credential) = credential else { return current.lock().await.clone() };
         let issue = credential.renewed().await;
@@ -71,7 +71,7 @@ impl Link {
     ///
     /// # Errors
     /// The credential plugin fails.
-    pub async fn replaced(&self, refused: &Current) -> Result<bool, PluginError> {
+    pub async fn replaced(&self, refused: &ActiveClient) -> Result<bool, PluginError> {
         let Some(credential) = &self.0.credential else { return Ok(false) };
         credential.replace(refused.issue).await.map(|()| true)
     }

@@ -11,7 +11,7 @@ use kube::core::params::{GetParams, ListParams};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use link::{Current, Link};
+use link::{ActiveClient, Link};
 use log::Log;
 use trouble::Trouble;
 
@@ -100,7 +100,7 @@ impl PodRef {
 
 /// A request to the API server, in the terms of a role's rules.
 #[derive(Clone, Copy, Debug)]
-struct Ask<'a> {
+struct ApiRequest<'a> {
     verb: &'static str,
     /// `/api/v1`, `/apis/apps/v1` …
     group: &'static str,
@@ -111,7 +111,7 @@ struct Ask<'a> {
     name: Option<&'a str>,
 }
 
-impl Ask<'_> {
+impl ApiRequest<'_> {
     /// The permission that it requires, as in `kubectl auth can-i VERB RESOURCE`.
     fn permission(&self) -> String {
         let api_group = self.group.strip_prefix("/apis/").and_then(|group| group.split('/').next());
@@ -185,7 +185,12 @@ impl Api {
     }
 
     /// Whether the request can be repeated with another credential: after a 401, the API server has changed nothing.
-    async fn has_another_credential(&self, ask: &Ask<'_>, used: &Current, trouble: &Trouble) -> Result<bool, Trouble> {
+    async fn has_another_credential(
+        &self,
+        ask: &ApiRequest<'_>,
+        used: &ActiveClient,
+        trouble: &Trouble,
+    ) -> Result<bool, Trouble> {
         if trouble.code != Some(401) {
             return Ok(false);
         }
@@ -193,20 +198,20 @@ impl Api {
     }
 
     /// One GET of one object.
-    async fn get<T: DeserializeOwned>(&self, ask: &Ask<'_>) -> Result<T, Trouble> {
+    async fn get<T: DeserializeOwned>(&self, ask: &ApiRequest<'_>) -> Result<T, Trouble> {
         let request = Request::new(ask.path()?).get(ask.name.unwrap_or_default(), &GetParams::default());
         self.ask(ask, request).await
     }
 
     /// One GET of one page of a list.
-    async fn page<T: DeserializeOwned>(&self, ask: &Ask<'_>, params: &ListParams) -> Result<T, Trouble> {
+    async fn page<T: DeserializeOwned>(&self, ask: &ApiRequest<'_>, params: &ListParams) -> Result<T, Trouble> {
         let request = Request::new(ask.path()?).list(params);
         self.ask(ask, request).await
     }
 
     async fn ask<T: DeserializeOwned>(
         &self,
-        ask: &Ask<'_>,
+        ask: &ApiRequest<'_>,
         request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
     ) -> Result<T, Trouble> {
         let text = self.text(ask, request).await?;
@@ -217,7 +222,7 @@ impl Api {
     /// The body of the response. It is not logged here: the log of a server may contain secrets.
     async fn text(
         &self,
-        ask: &Ask<'_>,
+        ask: &ApiRequest<'_>,
         request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
     ) -> Result<String, Trouble> {
         let request = request.map_err(|problem| Trouble::from_kube(ask, &self.server, kube::Error::BuildRequest(problem)))?;
@@ -233,7 +238,7 @@ impl Api {
 
     /// Repeats a read as long as the API server requests that and the time limit of a request allows it. A write is sent once: its caller
     /// must check the result before it sends another one.
-    async fn repeated(&self, ask: &Ask<'_>, client: &Client, request: &http::Request<Vec<u8>>) -> Result<String, Trouble> {
+    async fn repeated(&self, ask: &ApiRequest<'_>, client: &Client, request: &http::Request<Vec<u8>>) -> Result<String, Trouble> {
         let limit = self.request_timeout.map(|limit| (limit, Instant::now() + limit));
         let (mut refused, mut repeats) = (None, 0);
         loop {
@@ -262,7 +267,7 @@ impl Api {
     /// An error includes the delay that the API server requests before the next attempt (`Retry-After`).
     async fn once(
         &self,
-        ask: &Ask<'_>,
+        ask: &ApiRequest<'_>,
         client: &Client,
         request: http::Request<Vec<u8>>,
     ) -> Result<String, (Trouble, Option<Duration>)> {

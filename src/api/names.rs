@@ -14,7 +14,7 @@ use super::flags::ConnectionFlags;
 use super::objects::Scope;
 use super::raw::Named;
 use super::trouble::Trouble;
-use super::{Api, Ask, access};
+use super::{Api, ApiRequest, access};
 
 /// More names than a user reads; one page, so one request.
 const MOST: u32 = 500;
@@ -72,16 +72,16 @@ pub async fn mariadbs(api: &Api, namespace: &str) -> Result<Vec<String>, Failure
 }
 
 #[derive(Deserialize)]
-struct List {
+struct NameList {
     items: Option<Vec<Named>>,
 }
 
 async fn names(api: &Api, group: &'static str, resource: &'static str, scope: Scope<'_>) -> Result<Vec<String>, Trouble> {
-    let ask = Ask { verb: "list", group, resource, namespace: scope.namespace(), name: None };
+    let ask = ApiRequest { verb: "list", group, resource, namespace: scope.namespace(), name: None };
     let mut request = Request::new(ask.path()?).list(&ListParams::default().limit(MOST));
     if let Ok(request) = &mut request {
         request.headers_mut().insert(ACCEPT, NAMES_ONLY);
     }
-    let list: List = api.ask(&ask, request).await?;
+    let list: NameList = api.ask(&ask, request).await?;
     Ok(list.items.unwrap_or_default().iter().map(|object| object.name().to_owned()).collect())
 }

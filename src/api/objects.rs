@@ -13,11 +13,11 @@ use crate::failure::{Failure, Kind};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, StatefulSet};
 use crate::model::names::Ordinal;
-use crate::model::operator::{ApiGroup, Backup, BackupKind, BackupRun, OperatorView};
+use crate::model::operator::{ApiGroup, BackupKind, BackupRun, OperatorBackup, OperatorView};
 use crate::model::undertaking::JOURNAL_LABEL;
 
 use super::trouble::Trouble;
-use super::{Api, Ask, raw};
+use super::{Api, ApiRequest, raw};
 
 /// Objects per request, as kubectl asks.
 pub(super) const PAGE: u32 = 500;
@@ -90,7 +90,7 @@ pub enum BackupOwner {
 impl BackupOwner {
     /// Whether the job is one of this backup.
     #[must_use]
-    pub fn is(&self, backup: &Backup) -> bool {
+    pub fn is(&self, backup: &OperatorBackup) -> bool {
         match self {
             Self::Uid(uid) => *uid == backup.uid,
             Self::CronJob(name) => backup.kind == BackupKind::Logical && *name == backup.name,
@@ -127,7 +127,7 @@ impl Pods<'_> {
 /// # Errors
 /// [`Kind::NotFound`]; also if the StatefulSet of this name does not run MariaDB; no response.
 pub async fn get_stateful_set(api: &Api, namespace: &str, name: &str) -> Result<StatefulSet, Failure> {
-    let ask = Ask { name: Some(name), ..stateful_sets("get", Scope::Namespace(namespace)) };
+    let ask = ApiRequest { name: Some(name), ..stateful_sets("get", Scope::Namespace(namespace)) };
     let found: raw::StatefulSet = api.get(&ask).await.map_err(|trouble| match trouble.kind {
         Kind::NotFound => Failure::new(Kind::NotFound, format!("there is no StatefulSet {name} in namespace {namespace}"))
             .hint("`kubectl mariadb status -A` shows every cluster you may see"),
@@ -144,7 +144,7 @@ pub async fn get_stateful_set(api: &Api, namespace: &str, name: &str) -> Result<
 /// # Errors
 /// No response; the StatefulSet does not exist any more.
 pub async fn get_whole_stateful_set(api: &Api, namespace: &str, name: &str) -> Result<serde_json::Value, Failure> {
-    let ask = Ask { name: Some(name), ..stateful_sets("get", Scope::Namespace(namespace)) };
+    let ask = ApiRequest { name: Some(name), ..stateful_sets("get", Scope::Namespace(namespace)) };
     Ok(api.get(&ask).await?)
 }
 
@@ -160,12 +160,12 @@ pub async fn list_stateful_sets(api: &Api, scope: Scope<'_>, selector: Option<&s
     Ok(sets)
 }
 
-const fn stateful_sets<'a>(verb: &'static str, scope: Scope<'a>) -> Ask<'a> {
-    Ask { verb, group: "/apis/apps/v1", resource: "statefulsets", namespace: scope.namespace(), name: None }
+const fn stateful_sets<'a>(verb: &'static str, scope: Scope<'a>) -> ApiRequest<'a> {
+    ApiRequest { verb, group: "/apis/apps/v1", resource: "statefulsets", namespace: scope.namespace(), name: None }
 }
 
-pub(super) const fn listing<'a>(group: &'static str, resource: &'static str, scope: Scope<'a>) -> Ask<'a> {
-    Ask { verb: "list", group, resource, namespace: scope.namespace(), name: None }
+pub(super) const fn listing<'a>(group: &'static str, resource: &'static str, scope: Scope<'a>) -> ApiRequest<'a> {
+    ApiRequest { verb: "list", group, resource, namespace: scope.namespace(), name: None }
 }
 
 /// Pods, by namespace.
@@ -248,7 +248,7 @@ pub async fn list_nodes(api: &Api) -> Fact<Vec<Node>> {
 /// These nodes; one that is missing in the response does not exist any more.
 pub async fn get_nodes(api: &Api, names: impl IntoIterator<Item = &str>) -> Fact<Vec<Node>> {
     let gets = names.into_iter().map(|name| async move {
-        let ask = Ask { verb: "get", group: "/api/v1", resource: "nodes", namespace: None, name: Some(name) };
+        let ask = ApiRequest { verb: "get", group: "/api/v1", resource: "nodes", namespace: None, name: Some(name) };
         api.get::<raw::Node>(&ask).await
     });
     let mut nodes = Vec::new();
@@ -264,7 +264,8 @@ pub async fn get_nodes(api: &Api, names: impl IntoIterator<Item = &str>) -> Fact
 
 /// The `MariaDB` object of this name in a group of mariadb-operator; `None`: there is none, or the group is not served.
 pub async fn get_operator_view(api: &Api, group: ApiGroup, namespace: &str, name: &str) -> Fact<Option<OperatorView>> {
-    let ask = Ask { verb: "get", group: served(group), resource: "mariadbs", namespace: Some(namespace), name: Some(name) };
+    let ask =
+        ApiRequest { verb: "get", group: served(group), resource: "mariadbs", namespace: Some(namespace), name: Some(name) };
     match api.get::<raw::MariaDb>(&ask).await {
         Ok(found) => Fact::Known(Some(found.into_model(group))),
         Err(trouble) if trouble.kind == Kind::NotFound => Fact::Known(None),
@@ -282,7 +283,12 @@ pub async fn list_operator_views(api: &Api, group: ApiGroup, scope: Scope<'_>) -
 }
 
 /// The backups of one kind with the names of the clusters they are of, by namespace; none, if the kind is not served.
-pub async fn list_backups(api: &Api, group: ApiGroup, kind: BackupKind, scope: Scope<'_>) -> Fact<ByNamespace<(String, Backup)>> {
+pub async fn list_backups(
+    api: &Api,
+    group: ApiGroup,
+    kind: BackupKind,
+    scope: Scope<'_>,
+) -> Fact<ByNamespace<(String, OperatorBackup)>> {
     let found = list(api, &listing(served(group), kind.resource(), scope), ListParams::default()).await;
     extras(if_served(found), |object: raw::Backup| object.into_model(kind))
 }
@@ -314,7 +320,7 @@ fn if_served<T>(found: Result<Vec<T>, Trouble>) -> Result<Vec<T>, Trouble> {
 /// Objects with a label, in all pages, in our own terms.
 pub(super) async fn extra_list<R: DeserializeOwned, T>(
     api: &Api,
-    ask: &Ask<'_>,
+    ask: &ApiRequest<'_>,
     label: &str,
     convert: impl Fn(R) -> T,
 ) -> Fact<Vec<T>> {
@@ -335,7 +341,7 @@ fn extras<R, T>(found: Result<Vec<R>, Trouble>, convert: impl Fn(R) -> Option<(S
 }
 
 #[derive(Deserialize)]
-pub(super) struct Page<T> {
+pub(super) struct ListPage<T> {
     #[serde(default)]
     pub metadata: PageMetadata,
     // The API server writes null for an empty list of some kinds.
@@ -352,18 +358,18 @@ pub(super) struct PageMetadata {
 }
 
 /// All pages of a list. If the continuation expires on the way (410), once again from the start.
-pub(super) async fn list<T: DeserializeOwned>(api: &Api, ask: &Ask<'_>, params: ListParams) -> Result<Vec<T>, Trouble> {
+pub(super) async fn list<T: DeserializeOwned>(api: &Api, ask: &ApiRequest<'_>, params: ListParams) -> Result<Vec<T>, Trouble> {
     match pages(api, ask, params.clone()).await {
         Err(trouble) if trouble.code == Some(410) => pages(api, ask, params).await,
         result => result,
     }
 }
 
-async fn pages<T: DeserializeOwned>(api: &Api, ask: &Ask<'_>, params: ListParams) -> Result<Vec<T>, Trouble> {
+async fn pages<T: DeserializeOwned>(api: &Api, ask: &ApiRequest<'_>, params: ListParams) -> Result<Vec<T>, Trouble> {
     let mut params = params.limit(PAGE);
     let mut items = Vec::new();
     loop {
-        let page: Page<T> = api.page(ask, &params).await?;
+        let page: ListPage<T> = api.page(ask, &params).await?;
         items.extend(page.items.unwrap_or_default());
         match page.metadata.next.filter(|next| !next.is_empty()) {
             Some(next) => params.continue_token = Some(next),
@@ -377,7 +383,7 @@ async fn pages<T: DeserializeOwned>(api: &Api, ask: &Ask<'_>, params: ListParams
 /// # Errors
 /// No response; a missing permission.
 pub async fn get_pod(api: &Api, namespace: &str, name: &str) -> Result<Option<Pod>, Failure> {
-    let ask = Ask { verb: "get", group: "/api/v1", resource: "pods", namespace: Some(namespace), name: Some(name) };
+    let ask = ApiRequest { verb: "get", group: "/api/v1", resource: "pods", namespace: Some(namespace), name: Some(name) };
     match api.get::<raw::Pod>(&ask).await {
         Ok(pod) => Ok(pod.into_model().map(|(_, owned)| owned.pod)),
         Err(trouble) if trouble.kind == Kind::NotFound => Ok(None),

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::model::fact::{Fact, Why};
 
 use super::trouble::Trouble;
-use super::{Api, Ask, PodRef};
+use super::{Api, ApiRequest, PodRef};
 
 /// The maximum number of bytes. The API server removes the end, not the beginning, so the limit that matters is the number of lines.
 const MAX_LOG: u64 = 4 << 20;
@@ -21,7 +21,7 @@ const NO_FILE: &str = "unable to retrieve container logs for ";
 
 /// Which part of a container's logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum LogPart {
     /// Of the current run, or else of the last one.
     Latest,
     /// Of the run before the current one, or else of the last one.
@@ -31,14 +31,20 @@ pub enum Part {
 }
 
 /// The end of a log, up to `lines` lines.
-pub async fn log_end(api: &Api, pod: &PodRef, part: Part, lines: i64) -> Fact<String> {
-    let ask = Ask { verb: "get", group: "/api/v1", resource: "pods/log", namespace: Some(&pod.namespace), name: Some(&pod.name) };
+pub async fn log_end(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact<String> {
+    let ask = ApiRequest {
+        verb: "get",
+        group: "/api/v1",
+        resource: "pods/log",
+        namespace: Some(&pod.namespace),
+        name: Some(&pod.name),
+    };
     let params = LogParams {
         container: Some(pod.container.clone()),
         tail_lines: Some(lines),
         limit_bytes: i64::try_from(MAX_LOG).ok(),
-        previous: part == Part::Previous,
-        since_time: if let Part::Since(moment) = part { Some(moment) } else { None },
+        previous: part == LogPart::Previous,
+        since_time: if let LogPart::Since(moment) = part { Some(moment) } else { None },
         ..LogParams::default()
     };
     let log = async {
@@ -55,7 +61,7 @@ pub async fn log_end(api: &Api, pod: &PodRef, part: Part, lines: i64) -> Fact<St
 }
 
 /// `-v` does not print the response: the log of a server may contain secrets, and bytes that are not UTF-8.
-async fn read(api: &Api, ask: &Ask<'_>, request: http::Request<Vec<u8>>) -> Result<Vec<u8>, Trouble> {
+async fn read(api: &Api, ask: &ApiRequest<'_>, request: http::Request<Vec<u8>>) -> Result<Vec<u8>, Trouble> {
     let body = api.link.current().await.client.request_stream(request).await;
     let body = body.map_err(|problem| Trouble::from_kube(ask, &api.server, problem))?;
     let mut bytes = Vec::new();

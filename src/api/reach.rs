@@ -14,7 +14,7 @@ use crate::process::Clock;
 
 use super::backoff::Backoff;
 use super::trouble::Trouble;
-use super::{Api, Ask};
+use super::{Api, ApiRequest};
 
 /// The time limit for requesting the version of the API server.
 const LIMIT: Duration = Duration::from_secs(3);
@@ -75,7 +75,7 @@ impl Reach {
 
     /// Any response of the API server counts, even an error; the response of a proxy does not.
     async fn ask(&self) -> Result<(), Trouble> {
-        let ask = Ask { verb: "get", group: "/version", resource: "version", namespace: None, name: None };
+        let ask = ApiRequest { verb: "get", group: "/version", resource: "version", namespace: None, name: None };
         let request = Request::new("").get("version", &GetParams::default());
         let request =
             request.map_err(|problem| Trouble::from_kube(&ask, &self.api.server, kube::Error::BuildRequest(problem)))?;

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use crate::failure::{Failure, Kind};
 use crate::model::secret_key::SecretKey;
 
-use super::{Api, Ask, Password};
+use super::{Api, ApiRequest, Password};
 
 #[derive(Deserialize)]
 struct Secret {
@@ -29,7 +29,8 @@ pub async fn with_password(api: Api, key: Option<&SecretKey>, all_namespaces: bo
         return Err(Failure::new(Kind::Usage, message));
     }
     let namespace = api.namespace().to_owned();
-    let ask = Ask { verb: "get", group: "/api/v1", resource: "secrets", namespace: Some(&namespace), name: Some(&key.name) };
+    let ask =
+        ApiRequest { verb: "get", group: "/api/v1", resource: "secrets", namespace: Some(&namespace), name: Some(&key.name) };
     let secret: Secret = api.get(&ask).await.map_err(|trouble| match trouble.kind {
         Kind::NotFound => {
             let message = format!("the Secret {} that --password-from names does not exist in namespace {namespace}", key.name);

@@ -6,15 +6,15 @@ use tokio::time::timeout;
 
 use crate::model::fact::Why;
 
-use super::channel::{Arrival, Channel, ChannelEnd, why_from_words};
+use super::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
 use super::{Api, PodRef};
 
 /// Samples are much smaller. A command that writes more has failed.
 const MAX_SAMPLE: usize = 8 << 20;
 
 /// An open exec. Dropping it closes the connection, and so the stdin of the command.
-pub struct Session {
-    channel: Channel,
+pub struct ExecSession {
+    channel: ExecChannel,
     /// The line that ends each sample.
     sentinel: String,
     stdout: Vec<u8>,
@@ -25,14 +25,14 @@ pub struct Session {
 
 /// How much of the output was searched for the last line.
 #[derive(Default)]
-struct Seen {
+struct SearchedOutput {
     /// The beginning of the current line.
     line_start: usize,
     /// There is no newline between the beginning and this.
     upto: usize,
 }
 
-impl Session {
+impl ExecSession {
     /// Starts `argv` in the container, and writes `preamble` to its stdin. Each sample ends with the line `sentinel`.
     ///
     /// # Errors
@@ -47,7 +47,7 @@ impl Session {
     ) -> Result<Self, Why> {
         api.fresh_credential().await;
         let opening = async {
-            let mut channel = Channel::open(api, pod, argv).await.map_err(|refused| refused.why)?;
+            let mut channel = ExecChannel::open(api, pod, argv).await.map_err(|refused| refused.why)?;
             channel.send(preamble).await.map_err(|problem| Why::Failed(format!("the connection broke: {problem}")))?;
             Ok::<_, Why>(channel)
         };
@@ -77,7 +77,7 @@ impl Session {
 
     async fn exchange(&mut self) -> Result<Vec<u8>, Why> {
         self.channel.send(b"\n").await.map_err(|problem| self.ended(&format!("the connection broke: {problem}")))?;
-        let mut seen = Seen::default();
+        let mut seen = SearchedOutput::default();
         loop {
             if let Some(sample) = self.take_sample(&mut seen) {
                 return Ok(sample);
@@ -98,7 +98,7 @@ impl Session {
     }
 
     /// Everything before the last line of the next sample, if that line is complete. `seen`: where the search continues.
-    fn take_sample(&mut self, seen: &mut Seen) -> Option<Vec<u8>> {
+    fn take_sample(&mut self, seen: &mut SearchedOutput) -> Option<Vec<u8>> {
         while let Some(length) = self.stdout[seen.upto..].iter().position(|byte| *byte == b'\n') {
             let line_end = seen.upto + length;
             let is_sentinel = &self.stdout[seen.line_start..line_end] == self.sentinel.as_bytes();
@@ -108,7 +108,7 @@ impl Session {
                 sample.truncate(seen.line_start);
                 return Some(sample);
             }
-            *seen = Seen { line_start: line_end + 1, upto: line_end + 1 };
+            *seen = SearchedOutput { line_start: line_end + 1, upto: line_end + 1 };
         }
         seen.upto = self.stdout.len();
         None

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::model::fact::Why;
 
 use super::channel::duplex::Duplex;
-use super::channel::{Arrival, Channel, ChannelEnd, why_from_words};
+use super::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
 use super::script::LOADER;
 use super::{Api, PodRef};
 
@@ -72,7 +72,7 @@ pub async fn receive(
     mut take: impl AsyncFnMut(&[u8]) -> io::Result<()>,
 ) -> Result<Received, Cut> {
     let mut exec = open(api, pod, script).await?;
-    let (mut digest, mut size, mut said) = (Sha256::new(), 0_u64, Said::default());
+    let (mut digest, mut size, mut said) = (Sha256::new(), 0_u64, ScriptStderr::default());
     loop {
         match arrival(exec.next()).await? {
             Arrival::Stdout(bytes) => {
@@ -102,7 +102,7 @@ pub async fn receive(
 /// [`Cut`]. How much was processed is unknown then.
 pub async fn send(api: &Api, pod: &PodRef, script: &str, file: &mut dyn Read, done: &str) -> Result<(), Cut> {
     let mut exec = open(api, pod, script).await?;
-    let (mut piece, mut said, mut printed) = (vec![0; PIECE], Said::default(), String::new());
+    let (mut piece, mut said, mut printed) = (vec![0; PIECE], ScriptStderr::default(), String::new());
     let mut is_sent = false;
     loop {
         let arrived = if is_sent { Some(arrival(exec.next()).await?) } else { sent(&mut exec).await? };
@@ -126,7 +126,7 @@ pub async fn send(api: &Api, pod: &PodRef, script: &str, file: &mut dyn Read, do
 
 async fn open(api: &Api, pod: &PodRef, script: &str) -> Result<Duplex, Why> {
     api.fresh_credential().await;
-    let mut exec = Duplex::new(Channel::open(api, pod, &LOADER).await.map_err(|refused| refused.why)?);
+    let mut exec = Duplex::new(ExecChannel::open(api, pod, &LOADER).await.map_err(|refused| refused.why)?);
     exec.send(script.as_bytes());
     Ok(exec)
 }
@@ -142,9 +142,9 @@ async fn sent(exec: &mut Duplex) -> Result<Option<Arrival>, Why> {
 
 /// The stderr of a script.
 #[derive(Default)]
-struct Said(String);
+struct ScriptStderr(String);
 
-impl Said {
+impl ScriptStderr {
     fn push(&mut self, bytes: &[u8]) {
         if self.0.len() < MAX_SAID {
             self.0.push_str(&String::from_utf8_lossy(bytes));
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn a_value_counts_when_its_line_is_whole() {
-        let mut said = Said::default();
+        let mut said = ScriptStderr::default();
         said.push(b".\nkubectl-mariadb: sent 12");
         assert_eq!(said.value("sent"), None);
         said.push(b"34\n");

@@ -8,7 +8,7 @@ use hyper_util::client::legacy;
 use crate::failure::{Failure, Kind};
 use crate::model::fact::Why;
 
-use super::Ask;
+use super::ApiRequest;
 use super::credential::PluginError;
 
 /// A failed request. Becomes a [`Failure`] if its result was required, a [`Why`] if it was optional.
@@ -30,29 +30,29 @@ pub(super) struct Trouble {
 }
 
 impl Trouble {
-    fn new(ask: &Ask<'_>, kind: Kind, message: String, hint: Option<&str>) -> Self {
+    fn new(ask: &ApiRequest<'_>, kind: Kind, message: String, hint: Option<&str>) -> Self {
         let hint = hint.map(str::to_owned);
         Self { kind, code: None, words: None, message, hint, permission: ask.permission(), limit: None, unsent: false }
     }
 
-    pub(super) fn timed_out(ask: &Ask<'_>, server: &str, limit: Duration) -> Self {
+    pub(super) fn timed_out(ask: &ApiRequest<'_>, server: &str, limit: Duration) -> Self {
         let message = format!("the API server {server} did not respond within {}s ({})", limit.as_secs_f64(), ask.permission());
         let hint = "check that it can be reached from here, or set a longer --request-timeout";
         Self { limit: Some(limit), ..Self::new(ask, Kind::Unreachable, message, Some(hint)) }
     }
 
-    pub(super) fn bad_name(ask: &Ask<'_>, name: &str) -> Self {
+    pub(super) fn bad_name(ask: &ApiRequest<'_>, name: &str) -> Self {
         let message = format!("{name:?} cannot be the name of an object in Kubernetes");
         let hint = "names have lower-case letters, digits, '-' and '.'";
         Self { unsent: true, ..Self::new(ask, Kind::Usage, message, Some(hint)) }
     }
 
-    pub(super) fn unreadable(ask: &Ask<'_>, server: &str, problem: &serde_json::Error) -> Self {
+    pub(super) fn unreadable(ask: &ApiRequest<'_>, server: &str, problem: &serde_json::Error) -> Self {
         let message = format!("the response of {server} cannot be parsed ({}): {problem}", ask.permission());
         Self::new(ask, Kind::Other, message, Some("check that the address is that of a Kubernetes API server"))
     }
 
-    pub(super) fn from_kube(ask: &Ask<'_>, server: &str, problem: kube::Error) -> Self {
+    pub(super) fn from_kube(ask: &ApiRequest<'_>, server: &str, problem: kube::Error) -> Self {
         match problem {
             kube::Error::Api(status) => Self::answered(ask, server, status.code, &status.message),
             kube::Error::Service(cause) => match cause.downcast_ref::<PluginError>() {
@@ -68,17 +68,17 @@ impl Trouble {
     }
 
     /// The credential plugin fails, so nothing was sent.
-    pub(super) fn no_credential(ask: &Ask<'_>, plugin: &PluginError) -> Self {
+    pub(super) fn no_credential(ask: &ApiRequest<'_>, plugin: &PluginError) -> Self {
         Self { unsent: true, ..Self::new(ask, Kind::Unauthorized, plugin.to_string(), plugin.hint()) }
     }
 
     /// A response was incomplete.
-    pub(super) fn broke(ask: &Ask<'_>, server: &str, problem: &io::Error) -> Self {
+    pub(super) fn broke(ask: &ApiRequest<'_>, server: &str, problem: &io::Error) -> Self {
         Self::broken(ask, server, problem)
     }
 
     /// The server returned an error status.
-    pub(super) fn answered(ask: &Ask<'_>, server: &str, code: u16, words: &str) -> Self {
+    pub(super) fn answered(ask: &ApiRequest<'_>, server: &str, code: u16, words: &str) -> Self {
         let words = if words.is_empty() { "no reason given" } else { words };
         let (kind, message, hint) = match code {
             401 => (
@@ -105,7 +105,7 @@ impl Trouble {
     }
 
     /// No connection could be made, or it broke.
-    fn broken(ask: &Ask<'_>, server: &str, cause: &(dyn std::error::Error + Send + Sync + 'static)) -> Self {
+    fn broken(ask: &ApiRequest<'_>, server: &str, cause: &(dyn std::error::Error + Send + Sync + 'static)) -> Self {
         let text = root_cause(cause);
         let unsent = chain(cause).any(|error| error.downcast_ref::<legacy::Error>().is_some_and(legacy::Error::is_connect));
         let io = chain(cause).filter_map(|error| error.downcast_ref::<io::Error>()).map(io::Error::kind).last();

@@ -14,36 +14,36 @@ use crate::model::volumes::{StorageClass, Volume};
 use super::objects::{ByNamespace, Scope, by_namespace, list, listing};
 use super::raw::{self, Named};
 use super::trouble::Trouble;
-use super::{Api, Ask};
+use super::{Api, ApiRequest};
 
 /// The pods that mount each PVC.
 type Mounts = BTreeMap<String, BTreeSet<String>>;
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Meta {
+struct VolumeMetadata {
     name: String,
     namespace: String,
     uid: String,
     deletion_timestamp: Option<Timestamp>,
     labels: BTreeMap<String, String>,
-    owner_references: Vec<Reference>,
+    owner_references: Vec<VolumeOwner>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Reference {
+struct VolumeOwner {
     kind: String,
     name: String,
 }
 
 #[derive(Deserialize)]
 struct RawClaim {
-    metadata: Meta,
+    metadata: VolumeMetadata,
     #[serde(default)]
     spec: ClaimSpec,
     #[serde(default)]
-    status: ClaimStatus,
+    status: RawClaimStatus,
 }
 
 #[derive(Default, Deserialize)]
@@ -62,15 +62,15 @@ struct Resources {
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct ClaimStatus {
+struct RawClaimStatus {
     phase: String,
     capacity: BTreeMap<String, String>,
-    conditions: Vec<Condition>,
+    conditions: Vec<ClaimCondition>,
     allocated_resource_statuses: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]
-struct Condition {
+struct ClaimCondition {
     r#type: String,
     status: String,
 }
@@ -120,8 +120,13 @@ pub async fn list_volumes(api: &Api, namespace: &str) -> Fact<Vec<Volume>> {
 
 /// One PVC. `None`: there is none of this name.
 pub async fn get_volume(api: &Api, namespace: &str, name: &str) -> Fact<Option<Volume>> {
-    let ask =
-        Ask { verb: "get", group: "/api/v1", resource: "persistentvolumeclaims", namespace: Some(namespace), name: Some(name) };
+    let ask = ApiRequest {
+        verb: "get",
+        group: "/api/v1",
+        resource: "persistentvolumeclaims",
+        namespace: Some(namespace),
+        name: Some(name),
+    };
     Fact::from(if_there(api.get::<RawClaim>(&ask).await).map(|claim| claim.map(RawClaim::into_model)).map_err(Into::into))
 }
 
@@ -165,15 +170,20 @@ pub async fn set_names(api: &Api, scope: Scope<'_>) -> Fact<BTreeMap<String, BTr
 
 #[derive(Deserialize)]
 struct RawClass {
-    metadata: Meta,
+    metadata: VolumeMetadata,
     #[serde(rename = "allowVolumeExpansion", default)]
     expands: Option<bool>,
 }
 
 /// The StorageClass of this name. `None`: there is none.
 pub async fn get_storage_class(api: &Api, name: &str) -> Fact<Option<StorageClass>> {
-    let ask =
-        Ask { verb: "get", group: "/apis/storage.k8s.io/v1", resource: "storageclasses", namespace: None, name: Some(name) };
+    let ask = ApiRequest {
+        verb: "get",
+        group: "/apis/storage.k8s.io/v1",
+        resource: "storageclasses",
+        namespace: None,
+        name: Some(name),
+    };
     let found = if_there(api.get::<RawClass>(&ask).await);
     let read = |class: RawClass| StorageClass { name: class.metadata.name, expands: class.expands == Some(true) };
     Fact::from(found.map(|class| class.map(read)).map_err(Into::into))
@@ -181,7 +191,7 @@ pub async fn get_storage_class(api: &Api, name: &str) -> Fact<Option<StorageClas
 
 #[derive(Deserialize)]
 struct RawVolume {
-    metadata: Meta,
+    metadata: VolumeMetadata,
     #[serde(default)]
     spec: VolumeSpec,
 }
@@ -195,7 +205,7 @@ struct VolumeSpec {
 /// The reclaim policy of each of these `PersistentVolume`s, by name. Those that do not exist are left out.
 pub async fn get_reclaim_policies(api: &Api, names: BTreeSet<&str>) -> Fact<BTreeMap<String, String>> {
     let gets = names.into_iter().map(|name| async move {
-        let ask = Ask { verb: "get", group: "/api/v1", resource: "persistentvolumes", namespace: None, name: Some(name) };
+        let ask = ApiRequest { verb: "get", group: "/api/v1", resource: "persistentvolumes", namespace: None, name: Some(name) };
         let found = if_there(api.get::<RawVolume>(&ask).await)?;
         Ok(found.map(|volume| (name.to_owned(), volume.spec.persistent_volume_reclaim_policy)))
     });

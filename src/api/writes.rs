@@ -12,7 +12,7 @@ use crate::model::operator::{ApiGroup, BackupKind};
 
 use super::objects::served;
 use super::trouble::Trouble;
-use super::{Api, Ask, raw};
+use super::{Api, ApiRequest, raw};
 
 /// The field manager of all changes.
 const FIELD_MANAGER: &str = "kubectl-mariadb";
@@ -34,7 +34,7 @@ pub enum Resource {
 }
 
 impl Resource {
-    const fn ask<'a>(self, verb: &'static str, namespace: &'a str, name: Option<&'a str>) -> Ask<'a> {
+    const fn ask<'a>(self, verb: &'static str, namespace: &'a str, name: Option<&'a str>) -> ApiRequest<'a> {
         let (group, resource) = match self {
             Self::Pods => ("/api/v1", "pods"),
             Self::Jobs => ("/apis/batch/v1", "jobs"),
@@ -46,7 +46,7 @@ impl Resource {
             Self::MariaDbs(group) => (served(group), "mariadbs"),
             Self::Backups(group, kind) => (served(group), kind.resource()),
         };
-        Ask { verb, group, resource, namespace: Some(namespace), name }
+        ApiRequest { verb, group, resource, namespace: Some(namespace), name }
     }
 }
 
@@ -183,7 +183,8 @@ pub async fn delete_within(
 /// [`Denied::Busy`]: a PodDisruptionBudget does not allow it now. [`Denied::Gone`]: it does not exist any more, or another one has its
 /// name.
 pub async fn evict(api: &Api, namespace: &str, name: &str, uid: &str, dry_run: bool) -> Result<(), Denied> {
-    let ask = Ask { verb: "create", group: "/api/v1", resource: "pods/eviction", namespace: Some(namespace), name: Some(name) };
+    let ask =
+        ApiRequest { verb: "create", group: "/api/v1", resource: "pods/eviction", namespace: Some(namespace), name: Some(name) };
     let mut options = json!({ "preconditions": { "uid": uid } });
     if dry_run {
         options["dryRun"] = json!(["All"]);
@@ -284,7 +285,7 @@ impl Api {
     }
 }
 
-async fn send(api: &Api, ask: Ask<'_>, kind: &'static str, patch: &Value, dry_run: bool) -> Result<Value, Trouble> {
+async fn send(api: &Api, ask: ApiRequest<'_>, kind: &'static str, patch: &Value, dry_run: bool) -> Result<Value, Trouble> {
     let dry_run = if dry_run { "&dryRun=All" } else { "" };
     let path = ask.path()?;
     let uri = format!("{path}/{}?fieldManager={FIELD_MANAGER}{dry_run}", ask.name.unwrap_or_default());

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::api::writes::{Denied, Known, Resource, create, delete, edit, read};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::switch::ServerOption;
-use crate::decide::helper::{Helper, Kind as HelperKind, StateChange, Template, Trial};
+use crate::decide::helper::{Helper, HelperKind, StateChange, Template, TrialResult};
 use crate::decide::operation::action::{Action, Range};
 use crate::decide::operation::bootstrap;
 use crate::decide::operation::bootstrap::bootstrap_name;
@@ -238,13 +238,13 @@ impl Hands<'_> {
         datadir: &str,
         reads: &[Ordinal],
         dry_run: bool,
-    ) -> Result<Option<Trial>, Denied> {
+    ) -> Result<Option<TrialResult>, Denied> {
         let set = &seen.objects.stateful_set;
         // It mounts no data, so it may run elsewhere.
         let pod = placed(seen, ordinal).filter(|pod| is_on_ready_node(seen, pod));
         let start = match self.template(set).trial(ordinal, pod, datadir) {
             Ok(start) => start,
-            Err(why) => return Ok(Some(Trial::Missed(why))),
+            Err(why) => return Ok(Some(TrialResult::Missed(why))),
         };
         let Some(pods) = self.helpers(set, std::slice::from_ref(&start), dry_run).await? else {
             return Box::pin(self.read_files(seen, reads, true)).await.map(|_| None);
@@ -255,7 +255,9 @@ impl Hands<'_> {
             why => Denied::Refused(format!("the trial start: {why}")),
         })?;
         Ok(Some(match read?.1.into_values().next() {
-            Some((pod, why)) if trial == Trial::Reached => Trial::Missed(format!("the files of {pod} could not be read: {why}")),
+            Some((pod, why)) if trial == TrialResult::Reached => {
+                TrialResult::Missed(format!("the files of {pod} could not be read: {why}"))
+            }
             _ => trial,
         }))
     }

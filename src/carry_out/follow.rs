@@ -75,14 +75,14 @@ pub(super) async fn follows(api: &Api, pod: &PodRef, script: &str) -> Result<Fol
 }
 
 /// The statements that make a server replicate from another one.
-pub(super) struct Following {
+pub(super) struct FollowStatements {
     pod: String,
     statements: Vec<String>,
     /// One of them contains the password of the replication account.
     has_password: bool,
 }
 
-impl Following {
+impl FollowStatements {
     pub(super) async fn tell(&self, connection: &mut Connection) -> Result<(), Denied> {
         for statement in &self.statements {
             connection.tell(statement).await.map_err(|denied| self.without_password(denied))?;
@@ -124,14 +124,14 @@ impl Hands<'_> {
     }
 
     /// The statements for the server of `ordinal`, so that it replicates from `source`.
-    pub(super) async fn following(&self, seen: &Snapshot, ordinal: Ordinal, source: Ordinal) -> Result<Following, Denied> {
+    pub(super) async fn following(&self, seen: &Snapshot, ordinal: Ordinal, source: Ordinal) -> Result<FollowStatements, Denied> {
         let pod = seen.pod_name(ordinal);
         let plain = |text: &str| text.to_owned();
         if let Some(channel) = upstream(seen, ordinal) {
             let host = renamed(seen, &channel.source_host, source)?;
             let change = format!("CHANGE MASTER TO MASTER_HOST={}, MASTER_USE_GTID=slave_pos", literal(&host));
             let statements = [on_channel(seen, ordinal), vec![plain("STOP SLAVE"), change, plain("START SLAVE")]].concat();
-            return Ok(Following { pod, statements, has_password: false });
+            return Ok(FollowStatements { pod, statements, has_password: false });
         }
         // From the source itself, or from another replica if the source was already promoted, or else from the file that it kept then.
         let others = seen.expected().map(|(other, _)| other).filter(|other| *other != source && *other != ordinal);
@@ -142,7 +142,7 @@ impl Hands<'_> {
         let mut statements = on_channel(seen, like);
         statements.extend(moved_semi_sync(seen, ordinal, source).map(|_| plain(SEMI_SYNC_REPLICA)));
         statements.extend([plain(FROM_HERE), change, plain("START SLAVE")]);
-        Ok(Following { pod, statements, has_password: true })
+        Ok(FollowStatements { pod, statements, has_password: true })
     }
 
     pub(super) async fn promote(&self, seen: &Snapshot, ordinal: Ordinal, semi_sync: Option<SemiSyncWait>) -> Result<(), Denied> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::api::Api;
 use crate::api::objects::get_whole_stateful_set;
-use crate::decide::election::{Election, Outcome, elect, exit};
-use crate::decide::helper::{Helper, Plan, Template, inspections, recoveries, unread};
+use crate::decide::election::{Election, ElectionOutcome, elect, exit};
+use crate::decide::helper::{Helper, HelperPlan, Template, inspections, recoveries, unread};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
@@ -34,22 +34,22 @@ pub struct Options<'a> {
 
 /// Everything that was read and done.
 #[derive(Clone, Debug)]
-pub struct Report {
+pub struct GrastateReport {
     pub seen: Snapshot,
     pub election: Election,
     pub recovered: BTreeMap<Ordinal, Recovered>,
     /// Ordinals whose files a helper pod read.
     pub by_helper: BTreeSet<Ordinal>,
     /// Helper pods that were planned, in order.
-    pub helpers: Vec<Planned>,
+    pub helpers: Vec<PlannedHelper>,
     /// Why not all of them were used.
-    pub stopped: Option<Stopped>,
+    pub stopped: Option<HelpersNotCreated>,
     /// Why positions were not recovered, although that was requested.
     pub not_recovered: Option<String>,
 }
 
 #[derive(Clone, Debug)]
-pub struct Planned {
+pub struct PlannedHelper {
     pub helper: Helper,
     pub state: HelperState,
 }
@@ -67,7 +67,7 @@ pub enum HelperState {
 
 /// Why planned helper pods were not created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stopped {
+pub enum HelpersNotCreated {
     DryRun,
     Denied,
     Declined,
@@ -84,11 +84,11 @@ pub async fn run(
     options: Options<'_>,
     helpers: &Helpers<'_>,
     mut agree: impl AsyncFnMut(&[Helper]) -> Consent,
-) -> Result<Report, Failure> {
+) -> Result<GrastateReport, Failure> {
     let mut seen = Box::pin(observe::datadirs(api, target, options.depth)).await?;
     options.name.map_or(Ok(()), |name| observe::is_of_kind(name, &seen))?;
     refuse_others(&seen)?;
-    let mut report = Report {
+    let mut report = GrastateReport {
         election: elect(&seen, &BTreeMap::new()),
         seen: seen.clone(),
         recovered: BTreeMap::new(),
@@ -97,7 +97,7 @@ pub async fn run(
         stopped: None,
         not_recovered: None,
     };
-    if matches!(report.election.outcome, Outcome::NotNeeded { .. }) {
+    if matches!(report.election.outcome, ElectionOutcome::NotNeeded { .. }) {
         return Ok(report);
     }
     Box::pin(observe::catch(api, &mut seen, options.depth, WINDOW)).await;
@@ -105,7 +105,7 @@ pub async fn run(
     report.elect();
     report.recovered = Box::pin(observe::in_logs(api, &report.seen, report.election.to_recover(&report.seen))).await;
     report.elect();
-    if matches!(report.election.outcome, Outcome::NotNeeded { .. } | Outcome::Elected { .. }) {
+    if matches!(report.election.outcome, ElectionOutcome::NotNeeded { .. } | ElectionOutcome::Elected { .. }) {
         return Ok(report);
     }
     let set = get_whole_stateful_set(api, &target.namespace, &target.name).await?;
@@ -152,12 +152,12 @@ fn refuse_others(seen: &Snapshot) -> Result<(), Failure> {
     Err(Failure::new(Kind::Other, text).hint(format!("see `kubectl mariadb status {}`", seen.target.name)))
 }
 
-impl Report {
+impl GrastateReport {
     fn elect(&mut self) {
         self.election = elect(&self.seen, &self.recovered);
     }
 
-    fn cannot_be_read(&mut self, plan: &Plan) {
+    fn cannot_be_read(&mut self, plan: &HelperPlan) {
         for (ordinal, why) in &plan.impossible {
             if let Some(member) = self.seen.members.get_mut(ordinal) {
                 member.files = Fact::Unknown(Why::NotRunning(why.clone()));
@@ -165,7 +165,7 @@ impl Report {
         }
     }
 
-    fn cannot_be_recovered(&mut self, plan: &Plan) {
+    fn cannot_be_recovered(&mut self, plan: &HelperPlan) {
         let said: Vec<String> =
             plan.impossible.iter().map(|(ordinal, why)| format!("{}: {why}", self.seen.pod_name(*ordinal))).collect();
         self.not_recovered = Some(said.join("; ")).filter(|_| !said.is_empty());
@@ -195,12 +195,12 @@ impl Report {
         }
         let denied = if mode == Mode::Plan { BTreeMap::new() } else { Box::pin(helpers.prove(&planned)).await };
         self.stopped = match mode {
-            _ if !denied.is_empty() => Some(Stopped::Denied),
-            Mode::Plan | Mode::Prove => Some(Stopped::DryRun),
+            _ if !denied.is_empty() => Some(HelpersNotCreated::Denied),
+            Mode::Plan | Mode::Prove => Some(HelpersNotCreated::DryRun),
             Mode::Do => match agree(&planned).await {
                 Consent::Given => None,
-                Consent::Declined => Some(Stopped::Declined),
-                Consent::NoTerminal => Some(Stopped::NoTerminal),
+                Consent::Declined => Some(HelpersNotCreated::Declined),
+                Consent::NoTerminal => Some(HelpersNotCreated::NoTerminal),
             },
         };
         for helper in planned {
@@ -215,7 +215,7 @@ impl Report {
             {
                 member.files = Fact::Unknown(why.clone());
             }
-            self.helpers.push(Planned { helper, state });
+            self.helpers.push(PlannedHelper { helper, state });
         }
         self.stopped.is_none()
     }

@@ -14,12 +14,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::exec::{ExecEnd, exec_until};
 use crate::api::objects::{Pods, Scope, list_pods};
-use crate::api::pod_log::{Part, log_end};
+use crate::api::pod_log::{LogPart, log_end};
 use crate::api::script::LOADER;
 use crate::api::writes::{Denied, Resource, create, delete, read};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::{
-    CONTAINER, HELPER_LABEL, Helper, Kind, SET_LABEL, StateChange, accepted, formed, missing_provider, selector, version, written,
+    CONTAINER, HELPER_LABEL, Helper, HelperKind, SET_LABEL, StateChange, accepted, formed, missing_provider, selector, version,
+    written,
 };
 use crate::decide::operation::learned::Tried;
 use crate::failure::{Failure, Kind as Trouble};
@@ -374,9 +375,14 @@ impl<'a> Helpers<'a> {
     async fn wait(&self, helper: &Helper, made: &Made) -> Result<Pod, Why> {
         let began = Instant::now();
         let (running, ended) = match helper.kind {
-            Kind::Inspect | Kind::Store | Kind::Drill => (true, false),
-            Kind::Seed => (true, true),
-            Kind::Recover | Kind::Write | Kind::Reset | Kind::Try | Kind::Trial | Kind::Place => (false, true),
+            HelperKind::Inspect | HelperKind::Store | HelperKind::Drill => (true, false),
+            HelperKind::Seed => (true, true),
+            HelperKind::Recover
+            | HelperKind::Write
+            | HelperKind::Reset
+            | HelperKind::Try
+            | HelperKind::Trial
+            | HelperKind::Place => (false, true),
         };
         let limit = if running { START_LIMIT } else { helper.kind.lifetime() };
         loop {
@@ -393,11 +399,11 @@ impl<'a> Helpers<'a> {
             };
             let started = waits.is_empty();
             let limit = match helper.kind {
-                Kind::Try => limit,
+                HelperKind::Try => limit,
                 // A new volume has to be created first.
-                Kind::Seed | Kind::Store | Kind::Drill => MAKING_LIMIT,
+                HelperKind::Seed | HelperKind::Store | HelperKind::Drill => MAKING_LIMIT,
                 _ if started => limit,
-                Kind::Inspect if is_nodeless(&waits) => NODELESS_LIMIT,
+                HelperKind::Inspect if is_nodeless(&waits) => NODELESS_LIMIT,
                 _ => START_LIMIT,
             };
             if began.elapsed() >= limit {
@@ -437,7 +443,7 @@ impl<'a> Helpers<'a> {
 
     async fn log(&self, pod: Pod) -> Fact<String> {
         let pod = PodRef { namespace: self.namespace.to_owned(), name: pod.name, container: CONTAINER.to_owned() };
-        log_end(self.api, &pod, Part::Latest, LOG_LINES).await
+        log_end(self.api, &pod, LogPart::Latest, LOG_LINES).await
     }
 
     /// Deletes the Job with this uid, and waits until it and its pod are gone. `false`: that is not confirmed.

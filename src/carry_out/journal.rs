@@ -227,12 +227,12 @@ fn empty(target: &Target, data: &Value) -> Value {
 }
 
 /// The stored journal, whether it can be parsed or not.
-pub struct Found {
+pub struct StoredJournal {
     map: Value,
     pub journal: Result<Journal, String>,
 }
 
-impl Found {
+impl StoredJournal {
     /// `None`: there is none.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use crate::api::PodRef;
 use crate::api::writes::{Denied, Resource, read};
 use crate::decide::operation::operated_primary::{BRIEF, waits};
 use crate::model::names::Ordinal;
-use crate::model::operator::{Mode, OperatorView};
+use crate::model::operator::{ClusterMode, OperatorView};
 use crate::model::snapshot::Snapshot;
 
 use super::act::Hands;
@@ -33,7 +33,7 @@ impl Hands<'_> {
     /// replica that the operator has not connected yet would lack what is written then.
     pub(super) async fn move_primary(&self, seen: &Snapshot, to: Ordinal, dry_run: bool) -> Result<(), Denied> {
         let view = seen.objects.manager.view().ok_or(Denied::Gone)?;
-        let is_galera = view.spec.mode == Mode::Galera;
+        let is_galera = view.spec.mode == ClusterMode::Galera;
         let field = if is_galera { "galera/primary/podIndex" } else { "replication/primary/podIndex" };
         let tell = || self.tell(seen, |spec| spec::put(spec, field, json!(to.0)), dry_run);
         if is_galera || dry_run {

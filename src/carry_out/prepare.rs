@@ -10,7 +10,7 @@ use crate::api::disruption::list_budgets;
 use crate::api::objects::{Scope, get_whole_stateful_set, list_nodes};
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
-use crate::decide::helper::Trial;
+use crate::decide::helper::TrialResult;
 use crate::decide::operation::action::{Action, Range};
 use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::custody::{Autoscaler, Custody};
@@ -21,7 +21,7 @@ use crate::decide::operation::intent::Intent;
 use crate::decide::operation::journal::{Holder, Journal, Operation, Outcome};
 use crate::decide::operation::memo::{Memo, Recovery};
 use crate::decide::operation::plan::{Decision, Plan, Refusal};
-use crate::decide::operation::procedure::Ask;
+use crate::decide::operation::procedure::Inquiry;
 use crate::decide::operation::restart::never_evicted;
 use crate::decide::operation::switchover::failover::may_run_elsewhere;
 use crate::decide::operation::switchover::scorecard;
@@ -145,23 +145,23 @@ impl Preparation<'_> {
     }
 
     /// The refusal if the check that `ask` names fails.
-    async fn asked(&self, ask: Ask, seen: &Snapshot, plan: &mut Plan) -> Result<Option<Refusal>, Failure> {
+    async fn asked(&self, ask: Inquiry, seen: &Snapshot, plan: &mut Plan) -> Result<Option<Refusal>, Failure> {
         let limit = self.depth.pod_timeout;
         Ok(match ask {
-            Ask::Donors(member) => Box::pin(sst_account::rejected(self.api, seen, member, limit)).await,
-            Ask::Nodes(server) => {
+            Inquiry::Donors(member) => Box::pin(sst_account::rejected(self.api, seen, member, limit)).await,
+            Inquiry::Nodes(server) => {
                 let nodes = Box::pin(within(limit, list_nodes(self.api))).await;
                 may_run_elsewhere(seen, server, nodes.known().map_err(|why| unseen(why.clone()))?)
             }
-            Ask::Statements(server) => {
+            Inquiry::Statements(server) => {
                 self.activity(seen, plan, server).await.and_then(|activity| scorecard::busy(seen, server, &activity))
             }
-            Ask::Activity { from, to } => {
+            Inquiry::Activity { from, to } => {
                 let activity = self.activity(seen, plan, from).await;
                 plan.scorecards = scorecard::scorecards(seen, from, to, activity.as_ref());
                 activity.and_then(|activity| scorecard::busy(seen, from, &activity))
             }
-            Ask::Budgets => {
+            Inquiry::Budgets => {
                 let budgets = list_budgets(self.api, Scope::Namespace(&self.target.namespace));
                 let budgets = Box::pin(within(limit, budgets)).await;
                 plan.notes.extend(budget_note(&budgets, seen));
@@ -244,7 +244,7 @@ pub async fn take(held: &mut Held<'_>, set: &Value, operation: &Operation, clock
 }
 
 /// An unfinished operation, before it is resumed or aborted.
-pub struct Left {
+pub struct UnfinishedOperation {
     pub seen: Snapshot,
     pub operation: Operation,
     /// The remaining steps.
@@ -262,7 +262,7 @@ pub async fn left(
     depth: Depth,
     journal: &Journal,
     abort: bool,
-) -> Result<Result<Left, Refusal>, Failure> {
+) -> Result<Result<UnfinishedOperation, Refusal>, Failure> {
     let Some(mut operation) = journal.current.clone() else {
         return Err(Failure::new(Kind::NotFound, format!("no operation on {} is unfinished", target.name)));
     };
@@ -271,7 +271,7 @@ pub async fn left(
     let seen = check(api, target, depth, operation.memo.bootstrap_node.map(|bootstrap_node| bootstrap_node.ordinal)).await?;
     // The user has corrected what stopped the operation.
     (operation.memo.stray, operation.memo.begun_again) = (None, false);
-    operation.memo.trial = operation.memo.trial.filter(|trial| *trial == Trial::Reached);
+    operation.memo.trial = operation.memo.trial.filter(|trial| *trial == TrialResult::Reached);
     operation.notice(&seen);
     acknowledge(&mut operation.memo);
     if !operation.aborting {
@@ -301,14 +301,14 @@ pub async fn left(
         }),
         Decision::Go(plan) => {
             let confirmed = operation.aborting || plan.is_within(&operation.plan);
-            Ok(Left { seen, operation, plan, confirmed })
+            Ok(UnfinishedOperation { seen, operation, plan, confirmed })
         }
-        Decision::Done => Ok(Left { seen, operation, plan: Plan::default(), confirmed: true }),
+        Decision::Done => Ok(UnfinishedOperation { seen, operation, plan: Plan::default(), confirmed: true }),
         Decision::Wait { .. } => {
             let begun = |id: &str| operation.begun.iter().any(|step| step.id == id && step.done);
             let steps = operation.plan.steps.iter().filter(|step| !begun(&step.id)).cloned().collect();
             let plan = Plan { steps: if operation.aborting { Vec::new() } else { steps }, ..operation.plan.clone() };
-            Ok(Left { seen, operation, plan, confirmed: true })
+            Ok(UnfinishedOperation { seen, operation, plan, confirmed: true })
         }
     })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::api::writes::{Denied, Resource, create, read};
 use crate::api::{Api, PodRef};
-use crate::decide::helper::{CONTAINER, Helper, Kind, Renewal, finished, way_to};
+use crate::decide::helper::{CONTAINER, Helper, HelperKind, Renewal, finished, way_to};
 use crate::decide::operation::scale::{MADE_BY, claim};
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Pod, StatefulSet};
@@ -176,7 +176,7 @@ impl Giver<'_> {
             hand_over(self.api, &to, self.datadir, follows).await?;
         }
         let script = self.script(&[("to", &way_to(&ip))], "give");
-        match run(self.api, &self.pod, script.as_bytes(), Kind::Seed.lifetime()).await {
+        match run(self.api, &self.pod, script.as_bytes(), HelperKind::Seed.lifetime()).await {
             // If the connection of the exec broke, the copy may still continue.
             Ok(_) | Err(Broken::Lost(_)) => Ok(()),
             Err(broken) => Err(broken.why(&self.pod.name)),

@@ -12,7 +12,7 @@ use super::pod_name::PodName;
 /// Exit codes: 0 yes, 5 no, 4 a required fact could not be read, 8 a permission is missing.
 #[derive(Args, Clone, Debug)]
 #[command(group = clap::ArgGroup::new("what").required(true).multiple(false))]
-pub struct CanStop {
+pub struct CanStopArgs {
     /// Pod to stop: POD or pod/NAME
     #[arg(group = "what")]
     pub pod: Option<PodName>,

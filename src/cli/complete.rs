@@ -8,16 +8,16 @@ use std::path::Path;
 use clap::{Arg, ArgAction, Command, CommandFactory as _, FromArgMatches as _, Parser, ValueHint};
 
 use super::Request;
-use super::global::Connection;
+use super::global::ConnectionArgs;
 
 /// One word to offer, and what it means.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Candidate {
+pub struct Suggestion {
     pub word: String,
     pub meaning: String,
 }
 
-impl Candidate {
+impl Suggestion {
     pub fn new(word: impl Into<String>, meaning: impl Into<String>) -> Self {
         Self { word: word.into(), meaning: meaning.into() }
     }
@@ -41,8 +41,8 @@ pub enum Names {
 
 /// What the word under the cursor may be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
-    Words(Vec<Candidate>),
+pub enum ExpectedWord {
+    Words(Vec<Suggestion>),
     Names(Names),
     Files,
     /// Free text.
@@ -51,12 +51,12 @@ pub enum What {
 
 /// A command line up to the cursor, understood.
 #[derive(Clone, Debug)]
-pub struct Place {
-    pub what: What,
+pub struct CursorContext {
+    pub what: ExpectedWord,
     /// What is there of the word already; after `--flag=` only what follows.
     pub begun: String,
     /// The connection flags before it; `None`: they are invalid, so no API server is asked.
-    pub connection: Option<Connection>,
+    pub connection: Option<ConnectionArgs>,
 }
 
 /// The name by which kubectl finds and runs us for `kubectl mariadb …`.
@@ -125,19 +125,19 @@ const FREE: &[&str] = &[
 #[command(no_binary_name = true, disable_help_flag = true)]
 struct OnlyConnection {
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionArgs,
 }
 
 /// Understands the words after the program's name; the last one is under the cursor.
 #[must_use]
-pub fn place(words: &[String]) -> Place {
+pub fn place(words: &[String]) -> CursorContext {
     let mut command = Request::command();
     command.build();
     let (last, before) = words.split_last().map_or(("", words), |(last, before)| (last.as_str(), before));
     let mut walk = Walk { command: &command, waiting: None, flags: Vec::new(), positionals: 0, only_positionals: false };
     before.iter().for_each(|word| walk.step(word));
     let (what, begun) = walk.under_cursor(last);
-    Place { what, begun: begun.to_owned(), connection: walk.connection() }
+    CursorContext { what, begun: begun.to_owned(), connection: walk.connection() }
 }
 
 /// How far the line has been understood.
@@ -205,36 +205,36 @@ impl<'a> Walk<'a> {
         self.command.get_arguments().find(|arg| arg.get_long() == Some(name))
     }
 
-    fn under_cursor<'w>(&self, word: &'w str) -> (What, &'w str) {
+    fn under_cursor<'w>(&self, word: &'w str) -> (ExpectedWord, &'w str) {
         if let Some(flag) = self.waiting {
             return (values(flag), word);
         }
         if word.starts_with('-') && !self.only_positionals {
             return match word.strip_prefix("--").and_then(|long| long.split_once('=')) {
-                Some((name, begun)) => (self.flag(name).map_or(What::Nothing, values), begun),
-                None => (What::Words(self.flags_left()), word),
+                Some((name, begun)) => (self.flag(name).map_or(ExpectedWord::Nothing, values), begun),
+                None => (ExpectedWord::Words(self.flags_left()), word),
             };
         }
         if self.positionals == 0 && self.command.has_subcommands() {
-            return (What::Words(verbs(self.command)), word);
+            return (ExpectedWord::Words(verbs(self.command)), word);
         }
         // The last positional may take many values.
         let all: Vec<&Arg> = self.command.get_positionals().collect();
         let many = |arg: &&&Arg| matches!(arg.get_action(), ArgAction::Append);
         let next = all.get(self.positionals).or_else(|| all.last().filter(many));
-        (next.map_or(What::Nothing, |arg| values(arg)), word)
+        (next.map_or(ExpectedWord::Nothing, |arg| values(arg)), word)
     }
 
     /// Flags that may still be given.
-    fn flags_left(&self) -> Vec<Candidate> {
+    fn flags_left(&self) -> Vec<Suggestion> {
         let once = |arg: &Arg| !matches!(arg.get_action(), ArgAction::Append | ArgAction::Count);
         let given = |arg: &Arg| self.flags.iter().any(|(flag, _)| flag.get_id() == arg.get_id());
         let left = self.command.get_arguments().filter(|arg| !arg.is_hide_set()).filter(|arg| !once(arg) || !given(arg));
-        left.filter_map(|arg| Some(Candidate::new(format!("--{}", arg.get_long()?), meaning(arg.get_help())))).collect()
+        left.filter_map(|arg| Some(Suggestion::new(format!("--{}", arg.get_long()?), meaning(arg.get_help())))).collect()
     }
 
     /// The connection flags among those seen.
-    fn connection(&self) -> Option<Connection> {
+    fn connection(&self) -> Option<ConnectionArgs> {
         let ours = OnlyConnection::command();
         let is_ours = |flag: &Arg| ours.get_arguments().any(|arg| arg.get_id() == flag.get_id());
         let words = self.flags.iter().filter(|(flag, _)| is_ours(flag)).filter_map(|(flag, value)| {
@@ -250,23 +250,23 @@ fn takes_value(flag: &Arg) -> bool {
     flag.get_action().takes_values()
 }
 
-fn verbs(command: &Command) -> Vec<Candidate> {
+fn verbs(command: &Command) -> Vec<Suggestion> {
     let shown = command.get_subcommands().filter(|verb| !verb.is_hide_set());
-    shown.map(|verb| Candidate::new(verb.get_name(), meaning(verb.get_about()))).collect()
+    shown.map(|verb| Suggestion::new(verb.get_name(), meaning(verb.get_about()))).collect()
 }
 
-fn values(arg: &Arg) -> What {
-    let possible: Vec<Candidate> = (arg.get_possible_values().iter())
+fn values(arg: &Arg) -> ExpectedWord {
+    let possible: Vec<Suggestion> = (arg.get_possible_values().iter())
         .filter(|value| !value.is_hide_set())
-        .map(|value| Candidate::new(value.get_name(), meaning(value.get_help())))
+        .map(|value| Suggestion::new(value.get_name(), meaning(value.get_help())))
         .collect();
     if !possible.is_empty() {
-        return What::Words(possible);
+        return ExpectedWord::Words(possible);
     }
     if !matches!(arg.get_value_hint(), ValueHint::Unknown | ValueHint::Other) {
-        return What::Files;
+        return ExpectedWord::Files;
     }
-    NAMES.iter().find(|(id, _)| arg.get_id() == id).map_or(What::Nothing, |(_, names)| What::Names(*names))
+    NAMES.iter().find(|(id, _)| arg.get_id() == id).map_or(ExpectedWord::Nothing, |(_, names)| ExpectedWord::Names(*names))
 }
 
 fn meaning(text: Option<&clap::builder::StyledStr>) -> String {
@@ -277,13 +277,13 @@ fn meaning(text: Option<&clap::builder::StyledStr>) -> String {
 mod tests {
     use super::*;
 
-    fn at(line: &str) -> Place {
+    fn at(line: &str) -> CursorContext {
         place(&line.split(' ').map(str::to_owned).collect::<Vec<_>>())
     }
 
     fn words(line: &str) -> Vec<String> {
         match at(line).what {
-            What::Words(words) => words.into_iter().map(|candidate| candidate.word).collect(),
+            ExpectedWord::Words(words) => words.into_iter().map(|candidate| candidate.word).collect(),
             other => panic!("{line}: {other:?}"),
         }
     }
@@ -308,27 +308,27 @@ mod tests {
     #[test]
     fn positionals_are_names() {
         for line in ["status ", "status d", "status -n shop ", "status -o json d", "-n shop status --no-exec ", "status -- "] {
-            assert_eq!(at(line).what, What::Names(Names::Clusters), "{line}");
+            assert_eq!(at(line).what, ExpectedWord::Names(Names::Clusters), "{line}");
         }
-        assert_eq!(at("explain M").what, What::Names(Names::Codes));
+        assert_eq!(at("explain M").what, ExpectedWord::Names(Names::Codes));
         assert_eq!(at("status d").begun, "d");
-        assert_eq!(at("status db ").what, What::Nothing);
-        assert_eq!(at("no-such-verb ").what, What::Nothing);
+        assert_eq!(at("status db ").what, ExpectedWord::Nothing);
+        assert_eq!(at("no-such-verb ").what, ExpectedWord::Nothing);
     }
 
     #[test]
     fn values_of_flags_are_known_in_every_form() {
         for line in ["status -n ", "-n ", "status --namespace ", "status --namespace=sh", "status -A -n "] {
-            assert_eq!(at(line).what, What::Names(Names::Namespaces), "{line}");
+            assert_eq!(at(line).what, ExpectedWord::Names(Names::Namespaces), "{line}");
         }
         assert_eq!(at("status --namespace=sh").begun, "sh");
-        assert_eq!(at("--context ").what, What::Names(Names::Contexts));
-        assert_eq!(at("--kubeconfig ").what, What::Files);
-        assert_eq!(at("--token ").what, What::Nothing);
+        assert_eq!(at("--context ").what, ExpectedWord::Names(Names::Contexts));
+        assert_eq!(at("--kubeconfig ").what, ExpectedWord::Files);
+        assert_eq!(at("--token ").what, ExpectedWord::Nothing);
         assert_eq!(words("status -o "), ["table", "wide", "json", "yaml", "jsonl", "name"]);
         assert_eq!(words("status --fail-on="), ["info", "warning", "error", "never"]);
         // Its value never is a word of its own.
-        assert_eq!(at("status --insecure-skip-tls-verify ").what, What::Names(Names::Clusters));
+        assert_eq!(at("status --insecure-skip-tls-verify ").what, ExpectedWord::Names(Names::Clusters));
     }
 
     #[test]
@@ -341,7 +341,7 @@ mod tests {
     #[test]
     fn connection_flags_before_the_cursor_are_obeyed() {
         let read = at("-n shop status --context=prod --kubeconfig /k -Al app=db --as-group a --as-group b ");
-        let Connection { namespace, context, kubeconfig, impersonate_groups, .. } = read.connection.unwrap();
+        let ConnectionArgs { namespace, context, kubeconfig, impersonate_groups, .. } = read.connection.unwrap();
         assert_eq!((namespace.as_deref(), context.as_deref()), (Some("shop"), Some("prod")));
         assert_eq!(kubeconfig.as_deref(), Some(std::path::Path::new("/k")));
         assert_eq!(impersonate_groups, ["a", "b"]);
@@ -360,7 +360,7 @@ mod tests {
         while let Some(command) = left.pop() {
             left.extend(command.get_subcommands());
             for arg in command.get_arguments().filter(|arg| takes_value(arg) && !arg.is_hide_set()) {
-                let known = values(arg) != What::Nothing || FREE.iter().any(|id| arg.get_id() == id);
+                let known = values(arg) != ExpectedWord::Nothing || FREE.iter().any(|id| arg.get_id() == id);
                 assert!(known, "completion does not know what {} of {} takes", arg.get_id(), command.get_name());
             }
         }

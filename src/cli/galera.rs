@@ -9,14 +9,14 @@ use crate::model::target_name::TargetName;
 /// Inspect and recover a Galera cluster that is down
 #[derive(Args, Clone, Debug)]
 #[command(disable_help_subcommand = true)]
-pub struct Galera {
+pub struct GaleraArgs {
     #[command(subcommand)]
     pub verb: GaleraVerb,
 }
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum GaleraVerb {
-    Grastate(Grastate),
+    Grastate(GrastateArgs),
     /// Recover a Galera cluster that has no primary component
     ///
     /// If the cluster is healthy, nothing is changed. If it may recover by itself, the command waits. Otherwise it stops all pods, reads
@@ -72,7 +72,7 @@ pub struct BootstrapFlags {
 /// 4 a required file, position or server could not be read; 5 everything was read, and no member may be elected; 7 you answered no;
 /// 8 a permission is missing.
 #[derive(Args, Clone, Debug)]
-pub struct Grastate {
+pub struct GrastateArgs {
     /// NAME or sts/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
     /// Recover unknown positions with `mariadbd --wsrep-recover` in helper pods; this writes, because InnoDB does its crash recovery

@@ -12,7 +12,7 @@ use crate::api::log::Log;
 /// kubectl's connection flags; pod exec obeys them too.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Connection")]
-pub struct Connection {
+pub struct ConnectionArgs {
     /// Kubeconfig file to use instead of $KUBECONFIG or ~/.kube/config
     #[arg(long, global = true, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
@@ -87,8 +87,8 @@ pub struct Connection {
     pub log: Log,
 }
 
-impl From<&Connection> for ConnectionFlags {
-    fn from(typed: &Connection) -> Self {
+impl From<&ConnectionArgs> for ConnectionFlags {
+    fn from(typed: &ConnectionArgs) -> Self {
         let typed = typed.clone();
         Self {
             kubeconfig: typed.kubeconfig,

@@ -9,7 +9,7 @@ use crate::failure::Exit::{self, Declined, Forbidden, Refused, TimedOut, Unhealt
 pub const OPTIONS: &str = "options";
 
 /// Of one command.
-pub struct Page {
+pub struct ManualPage {
     /// The words after `kubectl mariadb`.
     pub command: &'static str,
     /// What an example does, and what is typed after `kubectl mariadb`.
@@ -24,8 +24,8 @@ pub const ALWAYS: [Exit; 4] = [Exit::Ok, Exit::Failed, Exit::Usage, Exit::Interr
 /// How a command can end that changes a cluster, or creates pods.
 const CHANGES: &[Exit] = &[Unobserved, Refused, TimedOut, Declined, Forbidden];
 
-pub const PAGES: &[Page] = &[
-    Page {
+pub const PAGES: &[ManualPage] = &[
+    ManualPage {
         command: "status",
         examples: &[
             ("All clusters that you may see, the worst first", "status -A"),
@@ -33,7 +33,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[Unhealthy, Unobserved, Forbidden],
     },
-    Page {
+    ManualPage {
         command: "wait",
         examples: &[
             ("Wait until all members of a Galera cluster are Synced", "wait db --for=synced --timeout=10m"),
@@ -41,12 +41,12 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[TimedOut, Declined, Forbidden],
     },
-    Page {
+    ManualPage {
         command: "can-stop",
         examples: &[("Can this pod be stopped now?", "can-stop db-2"), ("Can this node be drained now?", "can-stop --node n1")],
         exits: &[Unobserved, Refused, Forbidden],
     },
-    Page {
+    ManualPage {
         command: "sql",
         examples: &[
             ("Run a statement on all servers, and mark differences", "sql db -e 'SELECT COUNT(*) FROM shop.orders' --on all"),
@@ -54,7 +54,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[Unobserved, Refused, Declined, Forbidden],
     },
-    Page {
+    ManualPage {
         command: "galera grastate",
         examples: &[
             ("What each member has on disk", "galera grastate db"),
@@ -62,7 +62,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "galera recover",
         examples: &[
             ("Only show what would be done", "galera recover db --dry-run"),
@@ -70,7 +70,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "galera bootstrap",
         examples: &[
             ("Only show what would be done, and what would be lost", "galera bootstrap db-1 --dry-run"),
@@ -78,12 +78,12 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "stop",
         examples: &[("Stop all servers; no data is lost", "stop db"), ("Only show what would be done", "stop db --dry-run")],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "start",
         examples: &[
             ("Start a cluster that was stopped with `stop`", "start db"),
@@ -91,7 +91,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "suspend",
         examples: &[
             ("Let mariadb-operator change nothing until `unsuspend`", "suspend db"),
@@ -99,7 +99,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "unsuspend",
         examples: &[
             ("Let mariadb-operator manage the cluster again", "unsuspend db"),
@@ -107,7 +107,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "upgrade",
         examples: &[
             ("Upgrade only the pod with the highest ordinal", "upgrade db --image mariadb:11.8.9 --partition 2"),
@@ -115,7 +115,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "restart",
         examples: &[
             ("Restart all pods, one at a time", "restart db"),
@@ -123,7 +123,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "switchover",
         examples: &[
             ("Only show what would be done", "switchover db --dry-run"),
@@ -131,7 +131,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "failover",
         examples: &[
             ("Replace the primary by the replica that has received most", "failover db"),
@@ -139,7 +139,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "scale",
         examples: &[
             ("Add members until there are four", "scale db --replicas 4"),
@@ -147,7 +147,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "rebuild",
         examples: &[
             ("Replace the data of a member by a copy from another one", "rebuild db-2"),
@@ -155,7 +155,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "backup create",
         examples: &[
             ("A dump of all databases, in a local file", "backup create db --to db.sql"),
@@ -163,7 +163,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "backup list",
         examples: &[
             ("The backups on a PVC, the newest first", "backup list pvc/backups"),
@@ -171,7 +171,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "backup verify",
         examples: &[
             ("Is the file as it was made?", "backup verify db.sql"),
@@ -179,7 +179,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "backup extract",
         examples: &[
             ("A dump of one database from a backup of all", "backup extract db.sql --to shop.sql -D shop"),
@@ -187,7 +187,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "backup errant",
         examples: &[
             ("Save what only db-2 has, before it is rebuilt", "backup errant db-2 --to db-2-errant.sql"),
@@ -195,7 +195,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "restore",
         examples: &[
             ("Only show what would be replaced", "restore db --from db.sql --dry-run"),
@@ -203,7 +203,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "verify-data",
         examples: &[
             ("Compare all rows of all servers", "verify-data db"),
@@ -211,7 +211,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[Unhealthy, Unobserved, Refused, TimedOut, Declined, Forbidden],
     },
-    Page {
+    ManualPage {
         command: "pvc list",
         examples: &[
             ("The PVCs of a cluster, and which of them are needed", "pvc list db"),
@@ -219,7 +219,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "pvc prune",
         examples: &[
             ("Delete PVCs left by a scale-in", "pvc prune db"),
@@ -227,7 +227,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "pvc expand",
         examples: &[
             ("Expand the data volumes", "pvc expand db --size 2Gi"),
@@ -235,7 +235,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "operation list",
         examples: &[
             ("The latest operation on each cluster", "operation list"),
@@ -243,7 +243,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[Forbidden],
     },
-    Page {
+    ManualPage {
         command: "operation show",
         examples: &[
             ("Who started it, and its current step", "operation show db"),
@@ -251,7 +251,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[Declined, Forbidden],
     },
-    Page {
+    ManualPage {
         command: "operation stop",
         examples: &[
             ("Let it end after its current step", "operation stop db"),
@@ -259,7 +259,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[Declined, Forbidden],
     },
-    Page {
+    ManualPage {
         command: "operation resume",
         examples: &[
             ("Complete an operation whose command was killed", "operation resume db"),
@@ -267,7 +267,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "operation abort",
         examples: &[
             ("Revert its steps", "operation abort db"),
@@ -275,12 +275,12 @@ pub const PAGES: &[Page] = &[
         ],
         exits: CHANGES,
     },
-    Page {
+    ManualPage {
         command: "explain",
         examples: &[("What a finding means, and what to do", "explain MDB120"), ("An exit code", "explain 5")],
         exits: &[],
     },
-    Page {
+    ManualPage {
         command: "completion",
         examples: &[
             ("For `kubectl mariadb`, in every shell", "completion --install"),
@@ -288,7 +288,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[],
     },
-    Page {
+    ManualPage {
         command: "version",
         examples: &[
             ("Of the plugin, Kubernetes, mariadb-operator and the servers", "version"),
@@ -296,7 +296,7 @@ pub const PAGES: &[Page] = &[
         ],
         exits: &[],
     },
-    Page { command: OPTIONS, examples: &[("Connection, credentials, output format", "options")], exits: &[] },
+    ManualPage { command: OPTIONS, examples: &[("Connection, credentials, output format", "options")], exits: &[] },
 ];
 
 /// The command line with its manual. The options of all commands are in the text of one command, and not in that of each.

@@ -24,12 +24,12 @@ use std::time::Duration;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Args, FromArgMatches as _, Parser, Subcommand};
 
-pub use self::can_stop::CanStop;
+pub use self::can_stop::CanStopArgs;
 pub use self::completion::{Completion, Shell};
-pub use self::galera::Galera;
-use self::global::{Connection, Output};
+pub use self::galera::GaleraArgs;
+use self::global::{ConnectionArgs, Output};
 pub use self::sql::Sql;
-pub use self::status::Status;
+pub use self::status::StatusArgs;
 pub use self::wait::Wait;
 use crate::model::secret_key::SecretKey;
 use crate::model::target_name::TargetName;
@@ -39,7 +39,7 @@ use crate::model::target_name::TargetName;
 #[command(name = "kubectl-mariadb", bin_name = "kubectl mariadb", version)]
 pub struct Request {
     #[command(flatten)]
-    pub connection: Connection,
+    pub connection: ConnectionArgs,
     #[command(flatten)]
     pub output: Output,
     /// Time limit for the response of each pod
@@ -61,11 +61,11 @@ pub struct Request {
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum Verb {
-    Status(Status),
+    Status(StatusArgs),
     Wait(Wait),
-    CanStop(CanStop),
+    CanStop(CanStopArgs),
     Sql(Sql),
-    Galera(Galera),
+    Galera(GaleraArgs),
     /// Stop a Galera cluster, one member at a time
     ///
     /// Stops the highest ordinal first, and the next member only when all others are Synced. No data is lost. The database is down until
@@ -86,20 +86,20 @@ pub enum Verb {
     /// Refuses if the operator would do harm at once: a stopped cluster, no primary component, another number of pods than its object
     /// says, a forced bootstrap or its file left over. The command ends when the operator reports that the cluster is ready.
     Unsuspend(operation::Whole),
-    Upgrade(operation::Upgrade),
-    Restart(operation::Restart),
-    Switchover(operation::Switchover),
+    Upgrade(operation::UpgradeArgs),
+    Restart(operation::RestartArgs),
+    Switchover(operation::SwitchoverArgs),
     Failover(operation::Failover),
-    Scale(operation::Scale),
-    Rebuild(operation::Rebuild),
+    Scale(operation::ScaleArgs),
+    Rebuild(operation::RebuildArgs),
     Backup(backup::Backup),
     Restore(operation::Restore),
     VerifyData(VerifyData),
     Pvc(pvc::Pvc),
-    Operation(operation::Operation),
+    Operation(operation::OperationArgs),
     Explain(Explain),
     Completion(Completion),
-    Version(Version),
+    Version(VersionArgs),
 }
 
 /// Compare the rows of all servers of a cluster
@@ -131,7 +131,7 @@ pub struct Explain {
 ///
 /// A version that cannot be read is shown as `?`; the exit code stays 0.
 #[derive(Args, Clone, Copy, Debug)]
-pub struct Version {
+pub struct VersionArgs {
     /// Show only the version of the plugin, without any request
     #[arg(long)]
     pub client: bool,
@@ -142,9 +142,9 @@ pub struct Version {
 
 /// A command line that ends here: help, the version, or a mistake.
 #[derive(Debug)]
-pub struct Stop(clap::Error);
+pub struct EarlyExit(clap::Error);
 
-impl Stop {
+impl EarlyExit {
     /// Help and version were asked for: they go to stdout and are no mistake.
     #[must_use]
     pub fn is_mistake(&self) -> bool {
@@ -207,14 +207,14 @@ fn unknown_verb(verb: &str, meant: Option<&str>) -> String {
 /// Reads a command line; `width` wraps the help text.
 ///
 /// # Errors
-/// [`Stop`]: there is a text to print and nothing to run.
-pub fn parse(args: impl IntoIterator<Item = OsString>, width: Option<u16>) -> Result<Request, Stop> {
+/// [`EarlyExit`]: there is a text to print and nothing to run.
+pub fn parse(args: impl IntoIterator<Item = OsString>, width: Option<u16>) -> Result<Request, EarlyExit> {
     let command = manual::command(width.map_or(80, usize::from).clamp(60, 100));
     // How long a dump takes depends on its size alone.
     let mut command = command.mut_subcommand("restore", |restore| restore.mut_arg("timeout", |limit| limit.default_value("0")));
-    let mut matches = command.try_get_matches_from_mut(args).map_err(Stop)?;
+    let mut matches = command.try_get_matches_from_mut(args).map_err(EarlyExit)?;
     if matches.subcommand_name() == Some(manual::OPTIONS) {
-        matches = command.try_get_matches_from_mut([manual::OPTIONS, manual::OPTIONS, "--help"]).map_err(Stop)?;
+        matches = command.try_get_matches_from_mut([manual::OPTIONS, manual::OPTIONS, "--help"]).map_err(EarlyExit)?;
     }
-    Request::from_arg_matches(&matches).map_err(Stop)
+    Request::from_arg_matches(&matches).map_err(EarlyExit)
 }

@@ -37,7 +37,7 @@ pub struct Whole {
 ///
 /// Transactions that only this server has are listed, and require --accept-data-loss.
 #[derive(Args, Clone, Debug)]
-pub struct Rebuild {
+pub struct RebuildArgs {
     /// Delete the PVC of a volume that is lost with its node, and start on a new one
     #[arg(long, help_heading = "Changes")]
     pub new_volume: bool,
@@ -55,7 +55,7 @@ pub struct Rebuild {
 /// The command ends at --partition. Run it again with a lower partition to continue; --image is optional then. `operation abort`, or
 /// --image with the old image, reverts the upgrade as long as the series is the same.
 #[derive(Args, Clone, Debug)]
-pub struct Upgrade {
+pub struct UpgradeArgs {
     /// Image for the database container [default: the one in the pod template]
     #[arg(long, help_heading = "Changes")]
     pub image: Option<String>,
@@ -78,7 +78,7 @@ pub struct Upgrade {
 /// members are Synced, or that all replicas have caught up. The StatefulSet is not changed. A pod whose server does not serve clients is
 /// restarted only if --pod names it.
 #[derive(Args, Clone, Debug)]
-pub struct Restart {
+pub struct RestartArgs {
     /// Restart only this pod
     #[arg(long, value_name = "POD", help_heading = "Changes")]
     pub pod: Option<PodName>,
@@ -97,7 +97,7 @@ pub struct Restart {
 /// On a cluster of mariadb-operator, the operator moves the primary. On a Galera cluster, where every member is writable, only the
 /// Services that select a single member change. Clients keep their connections to the old member, unless you add --drain.
 #[derive(Args, Clone, Debug)]
-pub struct Switchover {
+pub struct SwitchoverArgs {
     /// New primary [default: the replica that is closest to the primary]
     #[arg(long, value_name = "POD", help_heading = "Changes")]
     pub to: Option<PodName>,
@@ -175,7 +175,7 @@ pub enum Routing {
 /// Scale-in removes the highest ordinal first, and no member that the others require. Its volume stays. Scale-out adds the next member
 /// when the last one is Synced with all others, or replicates and has caught up. To scale to 0, use `stop`.
 #[derive(Args, Clone, Debug)]
-pub struct Scale {
+pub struct ScaleArgs {
     /// Desired number of members
     #[arg(long, value_name = "N", help_heading = "Changes")]
     pub replicas: u32,
@@ -213,7 +213,7 @@ pub struct OfPod {
 /// Show, resume or abort unfinished operations
 #[derive(Args, Clone, Debug)]
 #[command(disable_help_subcommand = true)]
-pub struct Operation {
+pub struct OperationArgs {
     #[command(subcommand)]
     pub verb: OperationVerb,
 }
@@ -223,9 +223,9 @@ pub enum OperationVerb {
     /// List the latest operation on each cluster of the namespace
     List,
     /// Show the unfinished operation on a cluster, and earlier ones
-    Show(Which),
+    Show(TargetArgs),
     /// Stop a running operation after its current step
-    Stop(Which),
+    Stop(TargetArgs),
     /// Complete an unfinished operation
     ///
     /// An operation that is still being carried out cannot be resumed: its heartbeat must not change for 60 seconds.
@@ -238,7 +238,7 @@ pub enum OperationVerb {
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct Which {
+pub struct TargetArgs {
     /// NAME or sts/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
 }

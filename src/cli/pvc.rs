@@ -16,7 +16,7 @@ pub struct Pvc {
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum PvcVerb {
-    List(List),
+    List(PvcListArgs),
     Prune(Prune),
     Expand(Expand),
 }
@@ -28,7 +28,7 @@ pub enum PvcVerb {
 ///
 /// With --inspect, helper pods read the volumes that no pod mounts. The command asks first, and the volumes are mounted read-only.
 #[derive(Args, Clone, Debug)]
-pub struct List {
+pub struct PvcListArgs {
     /// NAME or sts/NAME [default: all clusters of the namespace]
     pub target: Option<TargetName>,
     /// List the PVCs of all namespaces

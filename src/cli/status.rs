@@ -10,7 +10,7 @@ use crate::model::target_name::TargetName;
 /// The exit code is the verdict: 0 no finding at or above --fail-on, 3 such a finding, 4 a required fact could not be read,
 /// 8 a permission is missing.
 #[derive(Args, Clone, Debug)]
-pub struct Status {
+pub struct StatusArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: all clusters of the namespace]
     pub target: Option<TargetName>,
     /// Show the clusters of all namespaces

@@ -6,7 +6,7 @@ use insta::assert_snapshot;
 use jiff::Timestamp;
 
 use super::global::{Colour, Format, Output};
-use super::{Request, Stop, Verb, parse};
+use super::{EarlyExit, Request, Verb, parse};
 use crate::api::flags::ConnectionFlags;
 use crate::decide::finding::Severity;
 use crate::failure::{Exit, Failure, Kind};
@@ -77,7 +77,7 @@ fn a_typing_error_never_leads_to_a_command_that_changes_something() {
     }
 }
 
-fn parsed(line: &str) -> Result<Request, Stop> {
+fn parsed(line: &str) -> Result<Request, EarlyExit> {
     parse(std::iter::once("kubectl-mariadb").chain(line.split(' ')).map(OsString::from), None)
 }
 
@@ -86,7 +86,7 @@ fn grastate_changes_nothing_by_default() {
     use super::galera::GaleraVerb;
     use super::write::DryRun;
     let grastate = |line: &str| match parsed(line).unwrap().verb {
-        Verb::Galera(super::Galera { verb: GaleraVerb::Grastate(args) }) => args,
+        Verb::Galera(super::GaleraArgs { verb: GaleraVerb::Grastate(args) }) => args,
         other => panic!("{other:?}"),
     };
     let plain = grastate("galera grastate db");

@@ -11,7 +11,7 @@ use crate::api::disruption::{check_node, get_local_volumes, list_budgets, list_n
 use crate::api::objects::Scope;
 use crate::api::secret::with_password;
 use crate::cli::{self, Request};
-use crate::decide::can_stop::{Answer, Beside, Decision, Leave, Load, Stop, can_stop, confirmed};
+use crate::decide::can_stop::{Answer, Leave, Load, PodContext, StopDecision, StopScope, can_stop, confirmed};
 use crate::decide::settled::APART;
 use crate::decide::unobserved;
 use crate::decide::verdict::verdict;
@@ -31,11 +31,11 @@ use crate::process::{Process, run_async};
 struct Question {
     text: String,
     notes: Vec<String>,
-    clusters: Vec<(Snapshot, Stop)>,
+    clusters: Vec<(Snapshot, StopScope)>,
 }
 
 /// Checks once, and a second time to confirm a yes.
-pub fn run(request: &Request, args: &cli::CanStop, process: &Process, printer: &mut Printer) -> Exit {
+pub fn run(request: &Request, args: &cli::CanStopArgs, process: &Process, printer: &mut Printer) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), true);
     let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
     let work = async {
@@ -43,7 +43,7 @@ pub fn run(request: &Request, args: &cli::CanStop, process: &Process, printer: &
         let api = with_password(api, request.password_from.as_ref(), false).await?;
         let mut first = during(process.terminal, "reading the clusters", ask(&api, request, args, depth)).await?;
         let beside = beside(&api, &first.clusters, depth).await;
-        let decisions: Vec<Decision> = first.clusters.iter().map(|(seen, stop)| can_stop(seen, stop, &beside)).collect();
+        let decisions: Vec<StopDecision> = first.clusters.iter().map(|(seen, stop)| can_stop(seen, stop, &beside)).collect();
         if decisions.is_empty() || decisions.iter().any(|decision| decision.answer() == Answer::No) {
             return Ok((first, None, decisions));
         }
@@ -83,7 +83,7 @@ pub fn run(request: &Request, args: &cli::CanStop, process: &Process, printer: &
     printer.show(&CanStop::new(first.text, clusters, first.notes, forbidden))
 }
 
-async fn ask(api: &Api, request: &Request, args: &cli::CanStop, depth: Depth) -> Result<Question, Failure> {
+async fn ask(api: &Api, request: &Request, args: &cli::CanStopArgs, depth: Depth) -> Result<Question, Failure> {
     if let Some(pod) = &args.pod {
         return ask_pod(api, &pod.0, depth).await;
     }
@@ -105,7 +105,7 @@ async fn ask(api: &Api, request: &Request, args: &cli::CanStop, depth: Depth) ->
     let notes =
         one.map(|namespace| format!("only namespace {namespace} was checked: other namespaces may have servers there, too"));
     let clusters = seen.into_iter().map(|seen| {
-        let stop = Stop { ordinals: on(&seen, &nodes), nodes: true, load: Load::Quiet, leave: Leave::EitherWay };
+        let stop = StopScope { ordinals: on(&seen, &nodes), nodes: true, load: Load::Quiet, leave: Leave::EitherWay };
         (seen, stop)
     });
     Ok(Question { text, notes: notes.into_iter().collect(), clusters: clusters.collect() })
@@ -131,12 +131,12 @@ async fn ask_pod(api: &Api, pod: &str, depth: Depth) -> Result<Question, Failure
     let seen = observe::cluster(api, &target, depth).await;
     let seen = seen.map_err(|failure| if failure.kind == Kind::NotFound { unknown() } else { failure })?;
     let ordinal = Ordinal::of_pod(set, pod).filter(|ordinal| seen.members.contains_key(ordinal)).ok_or_else(unknown)?;
-    let stop = Stop { ordinals: BTreeSet::from([ordinal]), nodes: false, load: Load::Quiet, leave: Leave::EitherWay };
+    let stop = StopScope { ordinals: BTreeSet::from([ordinal]), nodes: false, load: Load::Quiet, leave: Leave::EitherWay };
     Ok(Question { text: format!("pod {namespace}/{pod}"), notes: Vec::new(), clusters: vec![(seen, stop)] })
 }
 
 /// PodDisruptionBudgets and local volumes, in parallel; optional facts have the time limit of a pod.
-async fn beside(api: &Api, clusters: &[(Snapshot, Stop)], depth: Depth) -> Beside {
+async fn beside(api: &Api, clusters: &[(Snapshot, StopScope)], depth: Depth) -> PodContext {
     let namespaces: BTreeSet<&str> = clusters.iter().map(|(seen, _)| seen.target.namespace.as_str()).collect();
     let claims = clusters.iter().flat_map(|(seen, stop)| {
         let own = stop.ordinals.iter().filter_map(|ordinal| seen.members.get(ordinal)?.pod.as_ref()).flat_map(|pod| &pod.claims);
@@ -150,7 +150,7 @@ async fn beside(api: &Api, clusters: &[(Snapshot, Stop)], depth: Depth) -> Besid
         observe::within(depth.pod_timeout, get_local_volumes(api, volumes)),
     )
     .await;
-    Beside { budgets, volumes }
+    PodContext { budgets, volumes }
 }
 
 /// All of them, or why some are not known.

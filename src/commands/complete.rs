@@ -10,9 +10,9 @@ use crate::api::connect::connect;
 use crate::api::flags::ConnectionFlags;
 use crate::api::names::{self, KubeconfigNames};
 use crate::api::objects::{Pods, Scope, list_pods, list_stateful_sets};
-use crate::cli::complete::{Candidate, Names, Place, What, place};
+use crate::cli::complete::{CursorContext, ExpectedWord, Names, Suggestion, place};
 use crate::cli::duration;
-use crate::cli::global::Connection;
+use crate::cli::global::ConnectionArgs;
 use crate::decide::rules;
 use crate::failure::{Exit, Failure};
 use crate::output::complete::{Completions, Otherwise};
@@ -28,12 +28,12 @@ const MARGIN: Duration = Duration::from_millis(15);
 /// What may follow `words`, whose last one is at the cursor. Failures are not printed: the message would appear in the middle of the
 /// line that is being typed.
 pub fn run(words: &[String], process: &Process) -> Completions {
-    let Place { what, begun, connection } = place(words);
+    let CursorContext { what, begun, connection } = place(words);
     let (candidates, otherwise) = match what {
-        What::Words(words) => (words, Otherwise::Nothing),
-        What::Files => (Vec::new(), Otherwise::Files),
-        What::Nothing => (Vec::new(), Otherwise::Nothing),
-        What::Names(names) => {
+        ExpectedWord::Words(words) => (words, Otherwise::Nothing),
+        ExpectedWord::Files => (Vec::new(), Otherwise::Files),
+        ExpectedWord::Nothing => (Vec::new(), Otherwise::Nothing),
+        ExpectedWord::Names(names) => {
             let found = connection.map(|connection| named(names, &begun, &unattended(&connection), process));
             (found.and_then(Result::ok).unwrap_or_default(), Otherwise::Nothing)
         }
@@ -41,8 +41,8 @@ pub fn run(words: &[String], process: &Process) -> Completions {
     Completions::new(candidates, &begun, otherwise)
 }
 
-fn named(names: Names, begun: &str, flags: &ConnectionFlags, process: &Process) -> Result<Vec<Candidate>, Failure> {
-    let plain = |names: Vec<String>| names.into_iter().map(|name| Candidate::new(name, "")).collect();
+fn named(names: Names, begun: &str, flags: &ConnectionFlags, process: &Process) -> Result<Vec<Suggestion>, Failure> {
+    let plain = |names: Vec<String>| names.into_iter().map(|name| Suggestion::new(name, "")).collect();
     let kubeconfig = |part: fn(KubeconfigNames) -> Vec<String>| {
         names::kubeconfig(flags, &process.env, process.home.as_deref()).map(|names| plain(part(names)))
     };
@@ -59,21 +59,21 @@ fn named(names: Names, begun: &str, flags: &ConnectionFlags, process: &Process) 
 }
 
 /// A credential plugin must not ask for a password while a line is being typed.
-fn unattended(connection: &Connection) -> ConnectionFlags {
+fn unattended(connection: &ConnectionArgs) -> ConnectionFlags {
     ConnectionFlags { unattended: true, ..connection.into() }
 }
 
-fn codes() -> Vec<Candidate> {
-    let findings = rules::catalog().iter().map(|rule| Candidate::new(rule.code, rule.title));
-    findings.chain(Exit::ALL.iter().map(|exit| Candidate::new(exit.code().to_string(), exit.meaning()))).collect()
+fn codes() -> Vec<Suggestion> {
+    let findings = rules::catalog().iter().map(|rule| Suggestion::new(rule.code, rule.title));
+    findings.chain(Exit::ALL.iter().map(|exit| Suggestion::new(exit.code().to_string(), exit.meaning()))).collect()
 }
 
 /// Queries the API server within the time limit.
 fn ask(
     flags: &ConnectionFlags,
     process: &Process,
-    question: impl AsyncFnOnce(Api) -> Result<Vec<Candidate>, Failure>,
-) -> Result<Vec<Candidate>, Failure> {
+    question: impl AsyncFnOnce(Api) -> Result<Vec<Suggestion>, Failure>,
+) -> Result<Vec<Suggestion>, Failure> {
     run_async(process.signals, async {
         let end = Instant::now() + limit(process).saturating_sub(MARGIN);
         let answer = async { question(connect(flags, &process.env, process.home.as_deref()).await?).await };
@@ -86,16 +86,16 @@ fn limit(process: &Process) -> Duration {
 }
 
 /// StatefulSets that run MariaDB, and the operator's objects; with the prefix that was typed.
-async fn clusters(api: &Api, begun: &str) -> Result<Vec<Candidate>, Failure> {
+async fn clusters(api: &Api, begun: &str) -> Result<Vec<Suggestion>, Failure> {
     let kind = begun.split_once('/').map(|(kind, _)| format!("{kind}/"));
     let (sets, objects) =
         join(list_stateful_sets(api, Scope::Namespace(api.namespace()), None), names::mariadbs(api, api.namespace())).await;
     // Without the operator, or the permission to list its objects, there are still the StatefulSets.
     let objects = objects.unwrap_or_default();
-    let objects = objects.into_iter().map(|name| Candidate::new(name, "MariaDB of the operator"));
+    let objects = objects.into_iter().map(|name| Suggestion::new(name, "MariaDB of the operator"));
     let sets = sets.unwrap_or_default();
-    let sets = sets.into_iter().map(|set| Candidate::new(set.name, replicas(set.replicas)));
-    let mut found: Vec<Candidate> = match kind.as_deref() {
+    let sets = sets.into_iter().map(|set| Suggestion::new(set.name, replicas(set.replicas)));
+    let mut found: Vec<Suggestion> = match kind.as_deref() {
         Some(kind) if kind.starts_with("mariadb") => objects.collect(),
         Some(_) => sets.collect(),
         // The operator names its set like its object: the object is more specific.
@@ -111,20 +111,20 @@ fn replicas(count: u32) -> String {
 }
 
 /// Pods of sets that run MariaDB.
-async fn pods(api: &Api, begun: &str) -> Result<Vec<Candidate>, Failure> {
+async fn pods(api: &Api, begun: &str) -> Result<Vec<Suggestion>, Failure> {
     let scope = Scope::Namespace(api.namespace());
     let (sets, pods) = join(list_stateful_sets(api, scope, None), list_pods(api, scope, &Pods::OfAnySet)).await;
     let (sets, pods) = (sets?, pods?);
     let found = pods.into_values().flatten().filter_map(|owned| {
         let set = sets.iter().find(|set| owned.controller.as_ref() == Some(&set.uid))?;
         let node = owned.pod.node.as_deref().unwrap_or("no node");
-        Some(Candidate::new(&owned.pod.name, format!("{} on {node}", set.name)))
+        Some(Suggestion::new(&owned.pod.name, format!("{} on {node}", set.name)))
     });
     let kind = begun.split_once('/').map(|(kind, _)| format!("{kind}/"));
     Ok(prefixed(kind.as_deref(), found.collect()))
 }
 
-fn prefixed(kind: Option<&str>, mut found: Vec<Candidate>) -> Vec<Candidate> {
+fn prefixed(kind: Option<&str>, mut found: Vec<Suggestion>) -> Vec<Suggestion> {
     let kind = kind.unwrap_or_default();
     found.iter_mut().for_each(|candidate| candidate.word.insert_str(0, kind));
     found

@@ -1,29 +1,29 @@
 //! `galera …`.
 
 use crate::api::connect::connect;
-use crate::carry_out::grastate::{self, Options, Report};
+use crate::carry_out::grastate::{self, GrastateReport, Options};
 use crate::carry_out::helper::Helpers;
 use crate::carry_out::{Consent, Mode};
 use crate::cli::Request;
-use crate::cli::galera::Grastate;
+use crate::cli::galera::GrastateArgs;
 use crate::cli::write::DryRun;
 use crate::decide::helper::Helper;
 use crate::failure::{Exit, Failure};
 use crate::observe::Depth;
 use crate::output::Printer;
 use crate::output::command_line::OwnFlags;
-use crate::output::grastate::{Grastate as Screen, question};
-use crate::output::progress::Waiting;
+use crate::output::grastate::{GrastateScreen, question};
+use crate::output::progress::WaitIndicator;
 use crate::output::prompt::{Asker, Confirmation};
 use crate::process::{Process, limited, run_async, until_interrupted};
 
 use super::cluster;
 
 /// `galera grastate`: what the files contain, and which member can be bootstrapped.
-pub fn grastate(request: &Request, args: &Grastate, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn grastate(request: &Request, args: &GrastateArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
     let mut asker = Asker::new(process);
-    let waiting = Waiting::new(process.terminal, "reading the data directories");
+    let waiting = WaitIndicator::new(process.terminal, "reading the data directories");
     let work = async {
         let connection = (&request.connection).into();
         let api = Box::pin(connect(&connection, &process.env, process.home.as_deref())).await?;
@@ -54,7 +54,7 @@ pub fn grastate(request: &Request, args: &Grastate, process: &mut Process, print
     };
     let observed = run_async(false, waiting.during(Box::pin(work)));
     match observed {
-        Ok((report, left)) => printer.show(&Screen::new(&report, &left, &flags)),
+        Ok((report, left)) => printer.show(&GrastateScreen::new(&report, &left, &flags)),
         Err(failure) => printer.fail(&failure),
     }
 }
@@ -71,10 +71,10 @@ const fn mode(dry_run: DryRun) -> Mode {
 
 /// The report and the helper pods that are left; a failure names them in its message.
 fn tidied(
-    report: Result<Report, Failure>,
+    report: Result<GrastateReport, Failure>,
     left: Result<Vec<String>, Failure>,
     created: bool,
-) -> Result<(Report, Vec<String>), Failure> {
+) -> Result<(GrastateReport, Vec<String>), Failure> {
     let left = match (report, left) {
         (Ok(report), Ok(left)) => return Ok((report, left)),
         (Ok(_), Err(failure)) => return Err(failure),

@@ -10,10 +10,10 @@ use crate::api::secret::with_password;
 use crate::carry_out::helper::Helpers;
 use crate::carry_out::volumes::expand::Expanding;
 use crate::carry_out::volumes::prune::Pruning;
-use crate::carry_out::volumes::{Report, VolumesEnd, list};
+use crate::carry_out::volumes::{VolumeReport, VolumesEnd, list};
 use crate::carry_out::{Consent, Mode};
 use crate::cli::Request;
-use crate::cli::pvc::{Expand, List, Prune};
+use crate::cli::pvc::{Expand, Prune, PvcListArgs};
 use crate::cli::write::{DryRun, Write};
 use crate::decide::helper::Helper;
 use crate::decide::operation::journal::Holder;
@@ -25,7 +25,7 @@ use crate::observe::{self, Depth};
 use crate::output::Printer;
 use crate::output::command_line::OwnFlags;
 use crate::output::operation::Refused;
-use crate::output::progress::Waiting;
+use crate::output::progress::WaitIndicator;
 use crate::output::prompt::{Asker, Confirmation};
 use crate::output::volumes::{VolumeChange, VolumeList, helper_question};
 use crate::process::{Process, Terminal, limited, run_async, until_interrupted};
@@ -33,19 +33,19 @@ use crate::process::{Process, Terminal, limited, run_async, until_interrupted};
 use super::operation;
 
 /// Prints messages, and asks questions.
-struct Desk<'a> {
+struct PvcConsole<'a> {
     printer: RefCell<&'a mut Printer>,
     asker: RefCell<Asker>,
-    waiting: Waiting,
+    waiting: WaitIndicator,
     yes: bool,
     /// `--accept-data-loss` was given.
     accepts_loss: bool,
 }
 
-impl<'a> Desk<'a> {
+impl<'a> PvcConsole<'a> {
     fn new(write: Write, process: &mut Process, printer: &'a mut Printer, waits: &'static str) -> Self {
         let asker = Asker::new(process);
-        let waiting = Waiting::new(process.terminal, waits);
+        let waiting = WaitIndicator::new(process.terminal, waits);
         Self { printer: RefCell::new(printer), asker: RefCell::new(asker), waiting, yes: write.yes, accepts_loss: false }
     }
 
@@ -91,8 +91,8 @@ async fn connected(request: &Request, write: Write, process: &Process, everywher
 }
 
 /// `pvc list`.
-pub fn list(request: &Request, args: &List, process: &mut Process, printer: &mut Printer) -> Exit {
-    let desk = Desk::new(args.write, process, printer, "reading volumes");
+pub fn list(request: &Request, args: &PvcListArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+    let desk = PvcConsole::new(args.write, process, printer, "reading volumes");
     let depth = depth(request, process);
     let work = async {
         let api = connected(request, args.write, process, args.all_namespaces).await?;
@@ -124,8 +124,10 @@ pub fn list(request: &Request, args: &List, process: &mut Process, printer: &mut
 /// `pvc prune`.
 pub fn prune(request: &Request, args: &Prune, process: &mut Process, printer: &mut Printer) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
-    let desk =
-        Desk { accepts_loss: !args.accept_data_loss.is_empty(), ..Desk::new(args.write, process, printer, "reading volumes") };
+    let desk = PvcConsole {
+        accepts_loss: !args.accept_data_loss.is_empty(),
+        ..PvcConsole::new(args.write, process, printer, "reading volumes")
+    };
     let (depth, holder, asked) = (depth(request, process), holder(process), Cell::new(0));
     let accepted: Vec<Loss> =
         args.accept_data_loss.iter().flat_map(|losses| losses.split('+')).map(|loss| Loss(loss.to_owned())).collect();
@@ -135,7 +137,7 @@ pub fn prune(request: &Request, args: &Prune, process: &mut Process, printer: &m
         let helpers = Helpers::new(&api, &target.namespace, process.clock, process.pace.check);
         let mut agree = async |planned: &[Helper]| desk.ask_for_helpers(&target, planned).await;
         let question = format!("Delete these PVCs in namespace {}?", target.namespace);
-        let mut confirm = async |report: &Report| confirmed(&desk, &target, "pvc prune", report, &flags, &question).await;
+        let mut confirm = async |report: &VolumeReport| confirmed(&desk, &target, "pvc prune", report, &flags, &question).await;
         let pruning = Pruning {
             api: &api,
             target: &target,
@@ -168,13 +170,13 @@ pub fn prune(request: &Request, args: &Prune, process: &mut Process, printer: &m
 /// `pvc expand`.
 pub fn expand(request: &Request, args: &Expand, process: &mut Process, printer: &mut Printer) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
-    let desk = Desk::new(args.write, process, printer, "waiting for volumes to grow");
+    let desk = PvcConsole::new(args.write, process, printer, "waiting for volumes to grow");
     let (depth, holder) = (depth(request, process), holder(process));
     let work = async {
         let api = connected(request, args.write, process, false).await?;
         let target = target(&api, args.target.as_ref(), args.write.yes, depth, process.terminal).await?;
         let question = format!("Expand these volumes in namespace {}?", target.namespace);
-        let mut confirm = async |report: &Report| confirmed(&desk, &target, "pvc expand", report, &flags, &question).await;
+        let mut confirm = async |report: &VolumeReport| confirmed(&desk, &target, "pvc expand", report, &flags, &question).await;
         let timeout = args.write.timeout;
         let expanding = Expanding {
             api: &api,
@@ -203,10 +205,10 @@ pub fn expand(request: &Request, args: &Expand, process: &mut Process, printer: 
 }
 
 async fn confirmed(
-    desk: &Desk<'_>,
+    desk: &PvcConsole<'_>,
     target: &Target,
     command: &'static str,
-    report: &Report,
+    report: &VolumeReport,
     flags: &OwnFlags,
     question: &str,
 ) -> Consent {

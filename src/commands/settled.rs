@@ -22,7 +22,7 @@ use super::missing_password;
 use super::status::{nothing, show};
 
 /// Checks twice, and shows the second check and whether both agree.
-pub fn run(request: &Request, args: &cli::Status, process: &Process, printer: &mut Printer) -> Exit {
+pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer: &mut Printer) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), args.all_namespaces);
     let judged = |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
     let depth = Depth { exec: !args.no_exec, pod_timeout: request.pod_timeout, clock: process.clock };
@@ -66,7 +66,7 @@ pub fn run(request: &Request, args: &cli::Status, process: &Process, printer: &m
     show(items, second.unlisted.as_ref(), args.all_namespaces, printer)
 }
 
-async fn check(api: &Api, args: &cli::Status, depth: Depth) -> Result<Fleet, Failure> {
+async fn check(api: &Api, args: &cli::StatusArgs, depth: Depth) -> Result<Fleet, Failure> {
     if let Some(target) = &args.target {
         return Ok(Fleet::from(observe::found(api, target, depth).await?));
     }

@@ -21,7 +21,7 @@ use crate::process::{Process, run_async};
 use super::missing_password;
 
 /// Checks once, and shows one cluster in full or several in a row each.
-pub fn run(request: &Request, args: &cli::Status, process: &Process, printer: &mut Printer) -> Exit {
+pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer: &mut Printer) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), args.all_namespaces);
     let judged = |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
     let on_paper = |unmade: &Unmade| Status::of_unmade(unmade, args.fail_on.severity(), &flags);

@@ -6,7 +6,7 @@ use crate::api::PodRef;
 use crate::api::connect::connect;
 use crate::api::secret::with_password;
 use crate::cli::{Request, VerifyData};
-use crate::decide::sql::{Effect, On, choose};
+use crate::decide::sql::{On, SqlEffect, choose};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -52,7 +52,7 @@ async fn comparing(
         return Err(Failure::new(Kind::Refused, text));
     }
     let is_galera = topology == Topology::Galera;
-    let first = choose(seen, &On::Primary, Effect::Reads)?.ordinal;
+    let first = choose(seen, &On::Primary, SqlEffect::Reads)?.ordinal;
     let open = async |ordinal: Ordinal| {
         let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
         Reader::open(api, &pod, is_galera).await.map_err(|denied| (pod.name, Why::from(denied).to_string()))

@@ -27,7 +27,7 @@ const CLIENT: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 /// The results of three queries. Only the version of the client is required: no failure here ends the command.
 type Seen = (Fact<String>, Fact<Vec<OperatorDeployment>>, Fact<Vec<ClusterVersions>>);
 
-pub fn run(request: &Request, args: &cli::Version, process: &Process, printer: &mut Printer) -> Exit {
+pub fn run(request: &Request, args: &cli::VersionArgs, process: &Process, printer: &mut Printer) -> Exit {
     if args.client {
         return printer.show(&ClientVersion { client_version: CLIENT.to_owned() });
     }

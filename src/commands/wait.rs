@@ -20,7 +20,7 @@ use crate::observe::watch::{View, Watched, Watching};
 use crate::output::Printer;
 use crate::output::command_line::OwnFlags;
 use crate::output::status::Status;
-use crate::output::waited::{Said, Waited};
+use crate::output::waited::{WaitReporter, Waited};
 use crate::process::{Process, run_async};
 
 use super::status::nothing;
@@ -64,7 +64,7 @@ async fn until_met(
     missing: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let mut waiting = Waiting::new(args.wishes.clone());
-    let mut said = Said::new(&args.wishes);
+    let mut said = WaitReporter::new(&args.wishes);
     loop {
         let View { mut clusters, lost, forbidden } = watching.next().await;
         if let Some(permission) = forbidden {

@@ -15,7 +15,7 @@ use crate::observe::watch::{View, Watched, Watching};
 use crate::observe::{self, Depth};
 use crate::output::Printer;
 use crate::output::command_line::OwnFlags;
-use crate::output::status::{Followed, Status};
+use crate::output::status::{Status, StatusHistory};
 use crate::process::keys::{Keys, ScreenSignal, ScreenSignals};
 use crate::process::{Process, Terminal, run_async};
 
@@ -26,13 +26,13 @@ use super::status::nothing;
 const EVERY: Duration = Duration::from_secs(1);
 
 /// Shows every change until the user quits; `q` returns the exit code of the last verdict, Ctrl-C that of an interruption.
-pub fn run(request: &Request, args: &cli::Status, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn run(request: &Request, args: &cli::StatusArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     if let Some(form) = unsuitable(printer.format()) {
         return printer.fail(&form);
     }
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), args.all_namespaces);
     let judged = |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
-    let mut shown = Followed::new(args.all_namespaces);
+    let mut shown = StatusHistory::new(args.all_namespaces);
     // Before single keys are read, which the password is not.
     let typed = match first_password(request, args, process) {
         Ok(typed) => typed,
@@ -90,7 +90,7 @@ pub fn run(request: &Request, args: &cli::Status, process: &mut Process, printer
 }
 
 /// The password for one cluster whose containers have none: asked for once, after a check that is not shown.
-fn first_password(request: &Request, args: &cli::Status, process: &Process) -> Result<Option<Password>, Failure> {
+fn first_password(request: &Request, args: &cli::StatusArgs, process: &Process) -> Result<Option<Password>, Failure> {
     if !missing_password::may_be_asked(request, process) || args.all_namespaces || args.no_exec {
         return Ok(None);
     }
@@ -130,7 +130,7 @@ pub(super) fn may_not(permission: &str) -> Failure {
 }
 
 /// One cluster if one is named or there is only one, else all of them.
-async fn find(api: &crate::api::Api, args: &cli::Status) -> Result<Watched, Failure> {
+async fn find(api: &crate::api::Api, args: &cli::StatusArgs) -> Result<Watched, Failure> {
     if let Some(target) = &args.target {
         return Ok(Watched::one(&get_stateful_set(api, api.namespace(), target.name()).await?));
     }

@@ -8,30 +8,30 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use super::sql::{Choice, Effect, On, Role, choose, synced};
+use super::sql::{ChosenRole, On, ServerChoice, SqlEffect, choose, synced};
 
 /// A replica if there is one, so that the primary is spared. Of a Galera cluster the last Synced member: Services that select a single one
 /// usually select the first.
 ///
 /// # Errors
 /// No server can be dumped.
-pub fn source(seen: &Snapshot, from: Option<&str>) -> Result<Choice, Failure> {
+pub fn source(seen: &Snapshot, from: Option<&str>) -> Result<ServerChoice, Failure> {
     if let Some(pod) = from {
-        return choose(seen, &On::Pod(pod.to_owned()), Effect::Reads);
+        return choose(seen, &On::Pod(pod.to_owned()), SqlEffect::Reads);
     }
-    let replica = choose(seen, &On::Replica, Effect::Reads).ok().and_then(|_| whole_replica(seen));
-    let choice = replica.map_or_else(|| choose(seen, &On::Primary, Effect::Reads), Ok)?;
+    let replica = choose(seen, &On::Replica, SqlEffect::Reads).ok().and_then(|_| whole_replica(seen));
+    let choice = replica.map_or_else(|| choose(seen, &On::Primary, SqlEffect::Reads), Ok)?;
     let last = synced(seen).into_iter().max().filter(|_| Topology::of(seen) == Topology::Galera);
-    Ok(last.map_or(choice, |ordinal| Choice { ordinal, role: Role::Synced }))
+    Ok(last.map_or(choice, |ordinal| ServerChoice { ordinal, role: ChosenRole::Synced }))
 }
 
 /// The most current replica that has every row of its primary: its position says nothing about rows that a filter or a setting has skipped.
-fn whole_replica(seen: &Snapshot) -> Option<Choice> {
+fn whole_replica(seen: &Snapshot) -> Option<ServerChoice> {
     let lag = |server: &Server| server.channels.iter().map(|channel| channel.lag_seconds.unwrap_or(u64::MAX)).max();
     let servers = seen.members.iter().filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)));
     let whole = servers.filter(|(_, server)| server.is_full_replica() && server.channels.iter().all(Channel::runs));
     let (ordinal, _) = whole.min_by_key(|(ordinal, server)| (lag(server), *ordinal))?;
-    Some(Choice { ordinal, role: Role::Replica })
+    Some(ServerChoice { ordinal, role: ChosenRole::Replica })
 }
 
 /// What a server must have before it is dumped: everything that clients had committed when the command began.

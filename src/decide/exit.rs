@@ -1,7 +1,7 @@
 //! What could not be read, and the exit code of a verdict.
 
 use crate::failure::Exit;
-use crate::model::disk::Process;
+use crate::model::disk::ServerProcess;
 use crate::model::fact::{Fact, Obstacle, Why};
 use crate::model::kubernetes::{Container, ContainerState};
 use crate::model::names::Ordinal;
@@ -129,7 +129,9 @@ pub(super) fn standing(seen: &Snapshot, ordinal: Ordinal) -> Standing<'_> {
         }
         Why::NoSql { obstacle: Obstacle::Unresponsive, .. } => Standing::Hung,
         Why::NoSql { obstacle: Obstacle::NoSocket | Obstacle::Starting, .. } if files.is_ok() => Standing::Quiet,
-        Why::TimedOut(_) if files.is_ok_and(|disk| matches!(disk.process, Process::Running { state: 'T', .. })) => Standing::Hung,
+        Why::TimedOut(_) if files.is_ok_and(|disk| matches!(disk.process, ServerProcess::Running { state: 'T', .. })) => {
+            Standing::Hung
+        }
         _ => Standing::Unseen(why),
     }
 }

@@ -26,13 +26,13 @@ pub enum On {
 
 /// The server that was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Choice {
+pub struct ServerChoice {
     pub ordinal: Ordinal,
-    pub role: Role,
+    pub role: ChosenRole,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum ChosenRole {
     Primary,
     Replica,
     /// Of a Galera cluster, in its primary component.
@@ -43,7 +43,7 @@ pub enum Role {
     Named,
 }
 
-impl fmt::Display for Role {
+impl fmt::Display for ChosenRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Primary => "the primary",
@@ -57,7 +57,7 @@ impl fmt::Display for Role {
 
 /// What statements do to the server that runs them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub enum SqlEffect {
     Reads,
     /// They change settings or replication of this server alone: also a replica and a read-only server may run them.
     Server,
@@ -142,8 +142,8 @@ pub fn refuse_writing(statement: &Statement, quoting: Quoting) -> Result<(), Fai
 ///
 /// # Errors
 /// Why there is none: refused if several servers match and their data may differ, not observed if a required fact is unknown.
-pub fn choose(seen: &Snapshot, on: &On, effect: Effect) -> Result<Choice, Failure> {
-    let write = effect == Effect::Data;
+pub fn choose(seen: &Snapshot, on: &On, effect: SqlEffect) -> Result<ServerChoice, Failure> {
+    let write = effect == SqlEffect::Data;
     let choice = match on {
         On::Primary | On::All => primary(seen)?,
         On::Replica => replica(seen)?,
@@ -169,7 +169,7 @@ pub fn any(seen: &Snapshot) -> Result<(), Failure> {
     if seen.members.is_empty() { Err(silence(seen)) } else { Ok(()) }
 }
 
-fn named(seen: &Snapshot, name: &str, write: bool) -> Result<Choice, Failure> {
+fn named(seen: &Snapshot, name: &str, write: bool) -> Result<ServerChoice, Failure> {
     let set = &seen.target.name;
     let ordinal = Ordinal::of_pod(set, name).filter(|ordinal| seen.members.contains_key(ordinal));
     let Some(ordinal) = ordinal else {
@@ -184,7 +184,7 @@ fn named(seen: &Snapshot, name: &str, write: bool) -> Result<Choice, Failure> {
     if write {
         writable(seen, ordinal)?;
     }
-    Ok(Choice { ordinal, role: Role::Named })
+    Ok(ServerChoice { ordinal, role: ChosenRole::Named })
 }
 
 /// Whether a named pod accepts writes that reach the others: it is the primary, or a Synced member of the only primary component.
@@ -196,8 +196,8 @@ fn writable(seen: &Snapshot, ordinal: Ordinal) -> Result<(), Failure> {
     }
     let best = primary(seen)?;
     match best.role {
-        Role::Synced if synced(seen).contains(&ordinal) => Ok(()),
-        Role::Synced => {
+        ChosenRole::Synced if synced(seen).contains(&ordinal) => Ok(()),
+        ChosenRole::Synced => {
             Err(Failure::new(Kind::Refused, format!("{pod} is no Synced member of the primary component: it accepts no writes"))
                 .hint(format!("{} is one: name it with --on, or omit --on", seen.pod_name(best.ordinal))))
         }
@@ -210,19 +210,19 @@ fn writable(seen: &Snapshot, ordinal: Ordinal) -> Result<(), Failure> {
     }
 }
 
-fn primary(seen: &Snapshot) -> Result<Choice, Failure> {
-    let found = |ordinal: Ordinal, role: Role| Choice { ordinal, role };
+fn primary(seen: &Snapshot) -> Result<ServerChoice, Failure> {
+    let found = |ordinal: Ordinal, role: ChosenRole| ServerChoice { ordinal, role };
     match Topology::of(seen) {
-        Topology::Galera => galera(seen).map(|ordinal| found(ordinal, Role::Synced)),
+        Topology::Galera => galera(seen).map(|ordinal| found(ordinal, ChosenRole::Synced)),
         Topology::Single => match answers(seen).next() {
-            Some((ordinal, _)) => Ok(found(ordinal, Role::Single)),
+            Some((ordinal, _)) => Ok(found(ordinal, ChosenRole::Single)),
             None => Err(silence(seen)),
         },
         Topology::Replication { primary: Primary::Pod(ordinal) } => {
             let writers: Vec<Ordinal> = writers(seen).filter(|writer| *writer != ordinal).collect();
             match seen.members[&ordinal].server.known() {
                 _ if !writers.is_empty() => Err(several(seen, writers.into_iter().chain([ordinal]))),
-                Ok(_) => Ok(found(ordinal, Role::Primary)),
+                Ok(_) => Ok(found(ordinal, ChosenRole::Primary)),
                 Err(why) => Err(unseen(format!("the primary {} cannot be queried: {why}", seen.pod_name(ordinal)), why)),
             }
         }
@@ -280,7 +280,7 @@ fn galera(seen: &Snapshot) -> Result<Ordinal, Failure> {
     }
 }
 
-fn replica(seen: &Snapshot) -> Result<Choice, Failure> {
+fn replica(seen: &Snapshot) -> Result<ServerChoice, Failure> {
     match Topology::of(seen) {
         Topology::Galera => {
             return Err(Failure::new(Kind::Other, "a Galera cluster has no replicas: every Synced member has the same data")
@@ -294,7 +294,7 @@ fn replica(seen: &Snapshot) -> Result<Choice, Failure> {
     let lag = |server: &Server| server.channels.iter().map(|channel| channel.lag_seconds.unwrap_or(u64::MAX)).max();
     let healthy = answers(seen).filter(|(_, server)| !server.channels.is_empty() && server.channels.iter().all(Channel::runs));
     match healthy.min_by_key(|(ordinal, server)| (lag(server), *ordinal)) {
-        Some((ordinal, _)) => Ok(Choice { ordinal, role: Role::Replica }),
+        Some((ordinal, _)) => Ok(ServerChoice { ordinal, role: ChosenRole::Replica }),
         None if answers(seen).count() < seen.members.len() => Err(silence(seen)),
         None => Err(Failure::new(Kind::Other, "no server is a replica whose threads run")
             .hint("see why with `kubectl mariadb status`; to query any server, name it with --on POD")),
@@ -345,8 +345,8 @@ mod tests {
     };
     use crate::model::wsrep::LocalState;
 
-    fn chosen(seen: &Snapshot, on: &On, write: bool) -> Result<(u32, Role), (Exit, String)> {
-        let effect = if write { Effect::Data } else { Effect::Reads };
+    fn chosen(seen: &Snapshot, on: &On, write: bool) -> Result<(u32, ChosenRole), (Exit, String)> {
+        let effect = if write { SqlEffect::Data } else { SqlEffect::Reads };
         choose(seen, on, effect)
             .map(|choice| (choice.ordinal.0, choice.role))
             .map_err(|failure| (failure.exit(), failure.message))
@@ -378,12 +378,12 @@ mod tests {
 
     #[test]
     fn healthy_clusters_have_a_server_for_everything() {
-        assert_eq!(chosen(&healthy_galera(), &On::Primary, true), Ok((0, Role::Synced)));
-        assert_eq!(chosen(&healthy_galera(), &pod(2), true), Ok((2, Role::Named)));
-        assert_eq!(chosen(&healthy_replication(), &On::Primary, true), Ok((0, Role::Primary)));
-        assert_eq!(chosen(&healthy_replication(), &On::Replica, false), Ok((1, Role::Replica)));
-        assert_eq!(chosen(&healthy_replication(), &pod(1), false), Ok((1, Role::Named)));
-        assert_eq!(chosen(&single(), &On::Primary, true), Ok((0, Role::Single)));
+        assert_eq!(chosen(&healthy_galera(), &On::Primary, true), Ok((0, ChosenRole::Synced)));
+        assert_eq!(chosen(&healthy_galera(), &pod(2), true), Ok((2, ChosenRole::Named)));
+        assert_eq!(chosen(&healthy_replication(), &On::Primary, true), Ok((0, ChosenRole::Primary)));
+        assert_eq!(chosen(&healthy_replication(), &On::Replica, false), Ok((1, ChosenRole::Replica)));
+        assert_eq!(chosen(&healthy_replication(), &pod(1), false), Ok((1, ChosenRole::Named)));
+        assert_eq!(chosen(&single(), &On::Primary, true), Ok((0, ChosenRole::Single)));
     }
 
     #[test]
@@ -395,19 +395,19 @@ mod tests {
         let mut closed = healthy_replication();
         server_of(&mut closed, 0).read_only = true;
         assert!(refused(&closed, &On::Primary).1.starts_with("db-0 is read-only"));
-        assert_eq!(chosen(&closed, &On::Primary, false), Ok((0, Role::Primary)));
+        assert_eq!(chosen(&closed, &On::Primary, false), Ok((0, ChosenRole::Primary)));
         for on in [On::All, On::Replica] {
             assert_eq!(may_write(&on).unwrap_err().exit(), Exit::Refused);
         }
         assert!(may_write(&On::Primary).is_ok() && may_write(&pod(1)).is_ok());
         // `SET GLOBAL read_only=1` belongs on the replica that is writable, and `=0` on the primary that is not.
         for on in [pod(1), On::Primary] {
-            assert!(choose(&closed, &on, Effect::Server).is_ok(), "{on:?}");
+            assert!(choose(&closed, &on, SqlEffect::Server).is_ok(), "{on:?}");
         }
         let mut desynced = healthy_galera();
         server_of(&mut desynced, 1).galera.as_mut().unwrap().status.local_state = LocalState::DonorDesynced;
         assert!(refused(&desynced, &pod(1)).1.contains("no Synced member"));
-        assert_eq!(chosen(&desynced, &pod(1), false), Ok((1, Role::Named)));
+        assert_eq!(chosen(&desynced, &pod(1), false), Ok((1, ChosenRole::Named)));
     }
 
     #[test]
@@ -433,7 +433,7 @@ mod tests {
     fn each_server_of_a_ring_may_be_written_when_it_is_named() {
         let seen = in_a_ring();
         assert_eq!(chosen(&seen, &On::Primary, true).unwrap_err().0, Exit::Refused);
-        assert_eq!(chosen(&seen, &pod(2), true), Ok((2, Role::Named)));
+        assert_eq!(chosen(&seen, &pod(2), true), Ok((2, ChosenRole::Named)));
     }
 
     #[test]
@@ -443,13 +443,13 @@ mod tests {
         for on in [On::Primary, pod(0)] {
             assert_eq!(chosen(&seen, &on, false).unwrap_err().0, Exit::Unobserved, "{on:?}");
         }
-        assert_eq!(chosen(&seen, &On::Replica, false), Ok((1, Role::Replica)));
+        assert_eq!(chosen(&seen, &On::Replica, false), Ok((1, ChosenRole::Replica)));
         silence(&mut seen, 1);
         silence(&mut seen, 2);
         assert_eq!(chosen(&seen, &On::Replica, false).unwrap_err().0, Exit::Unobserved);
         let mut galera = healthy_galera();
         silence(&mut galera, 0);
-        assert_eq!(chosen(&galera, &On::Primary, true), Ok((1, Role::Synced)));
+        assert_eq!(chosen(&galera, &On::Primary, true), Ok((1, ChosenRole::Synced)));
         assert_eq!(chosen(&snapshot([]), &On::Primary, false).unwrap_err().0, Exit::Failed);
         assert_eq!(any(&snapshot([])).unwrap_err().message, "db is scaled to 0: there is no server to query");
     }

@@ -24,18 +24,18 @@ pub enum Sameness {
 pub struct Difference {
     /// `id=17`; `None`: the table has no primary key that can be used.
     pub key: Option<String>,
-    pub kind: Kind,
+    pub kind: DifferenceKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum DifferenceKind {
     Missing,
     /// The reference does not have it.
     Extra,
     OtherValues,
 }
 
-impl Kind {
+impl DifferenceKind {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -49,7 +49,7 @@ pub struct Disk {
     /// Path of the volume mount that contains it, as in the pod template, with symbolic links followed. `/`: no mount.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mount: Option<String>,
-    pub process: Process,
+    pub process: ServerProcess,
     /// No server runs, although one has run since the container was started: it has ended, and the container still runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub died: bool,
@@ -98,7 +98,7 @@ pub struct Certificate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Copying {
-    pub side: Side,
+    pub side: TransferSide,
     /// `rsync`, `mariabackup`, `mysqldump`: the end of the script's name.
     pub method: String,
     /// Since the script was started.
@@ -113,7 +113,7 @@ pub struct Copying {
 /// Which end of a state transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Side {
+pub enum TransferSide {
     Donor,
     Joiner,
 }
@@ -177,7 +177,7 @@ impl Space {
 /// The server process of the container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Process {
+pub enum ServerProcess {
     /// No mariadbd or mysqld is running. One that has died and is still in the process list does not run.
     None,
     /// A server runs. `state` is the letter of `/proc/PID/stat` (T = stopped by a signal); `listening` are TCP ports.

@@ -11,7 +11,7 @@ use super::snapshot::{Member, Snapshot};
 /// Files for which a server can have a directory of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Contents {
+pub enum FolderContents {
     /// `datadir`, which contains the others by default.
     Data,
     /// `innodb_data_home_dir`.
@@ -26,7 +26,7 @@ pub enum Contents {
     BinaryLogs,
 }
 
-impl fmt::Display for Contents {
+impl fmt::Display for FolderContents {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Data => "data directory",
@@ -42,7 +42,7 @@ impl fmt::Display for Contents {
 /// A directory that a server writes to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Folder {
-    pub contents: Contents,
+    pub contents: FolderContents,
     pub path: String,
     pub medium: Medium,
 }
@@ -93,7 +93,7 @@ impl Snapshot {
         let server = own_first().find_map(|member| member.server.known().ok());
         let told = server.map(|server| &server.folders).filter(|folders| !folders.is_empty());
         let on_disk = own_first().find_map(|member: &Member| member.files.known().ok());
-        let data = told.and_then(|folders| folders.get(&Contents::Data)).or_else(|| on_disk.map(|disk| &disk.datadir));
+        let data = told.and_then(|folders| folders.get(&FolderContents::Data)).or_else(|| on_disk.map(|disk| &disk.datadir));
         let Some(data) = data.map(|path| path.trim_end_matches('/')) else {
             return vec![self.likely_data(ordinal)];
         };
@@ -102,7 +102,7 @@ impl Snapshot {
             let mount = self.mount_of(path, seen_mount);
             Folder { contents, path: path.to_owned(), medium: self.medium(ordinal, mount) }
         };
-        let mut folders = vec![folder(Contents::Data, data, seen_mount)];
+        let mut folders = vec![folder(FolderContents::Data, data, seen_mount)];
         // Directories below the data directory are stored with it, also if it is behind a symbolic link.
         let elsewhere = told.into_iter().flatten().filter(|(_, path)| path.starts_with('/') && !is_below(path, data));
         folders.extend(elsewhere.map(|(contents, path)| folder(*contents, path.trim_end_matches('/'), None)));
@@ -112,14 +112,14 @@ impl Snapshot {
     /// The first directory that is deleted together with the pod, and without which the database of this ordinal is lost.
     #[must_use]
     pub fn lost_with_pod(&self, ordinal: Ordinal) -> Option<Folder> {
-        let needed = |folder: &Folder| folder.contents != Contents::BinaryLogs && folder.medium.ends_with_pod();
+        let needed = |folder: &Folder| folder.contents != FolderContents::BinaryLogs && folder.medium.ends_with_pod();
         self.folders(ordinal).into_iter().find(needed)
     }
 
     fn likely_data(&self, ordinal: Ordinal) -> Folder {
         let mount = self.objects.stateful_set.layout.mounts.iter().find(|mount| mount.source != VolumeSource::Other);
         let path = mount.map_or("/var/lib/mysql", |mount| mount.path.trim_end_matches('/')).to_owned();
-        Folder { contents: Contents::Data, path, medium: self.medium(ordinal, mount) }
+        Folder { contents: FolderContents::Data, path, medium: self.medium(ordinal, mount) }
     }
 
     /// The volume mount that contains a path: the one that was seen there, else the one that matches by name.
@@ -225,11 +225,11 @@ mod tests {
                 |seen| {
                     seen.objects.stateful_set.layout.mounts.push(mount("/redo", "fast", VolumeSource::EmptyDir));
                     server_of(seen, 1).folders = [
-                        (Contents::Data, "/var/lib/mysql/"),
-                        (Contents::RedoLog, "/redo/"),
-                        (Contents::UndoLogs, "./"),
-                        (Contents::AriaLogs, "/var/lib/mysql/"),
-                        (Contents::BinaryLogs, "/var/log/mysql"),
+                        (FolderContents::Data, "/var/lib/mysql/"),
+                        (FolderContents::RedoLog, "/redo/"),
+                        (FolderContents::UndoLogs, "./"),
+                        (FolderContents::AriaLogs, "/var/lib/mysql/"),
+                        (FolderContents::BinaryLogs, "/var/log/mysql"),
                     ]
                     .map(|(contents, path)| (contents, path.to_owned()))
                     .into();

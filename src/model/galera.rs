@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::disk::Process;
+use super::disk::ServerProcess;
 use super::fact::{Fact, Obstacle, Why};
 use super::names::Ordinal;
 use super::position::Position;
 use super::quorum::Quorum;
 use super::server::{Galera, Server};
 use super::snapshot::{Member, Snapshot};
-use super::wsrep::{ClusterStatus, LocalState, Status, ViewMember};
+use super::wsrep::{ClusterStatus, LocalState, ViewMember, WsrepStatus};
 
 /// The groups that result from the reports of all servers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,12 +49,12 @@ pub struct Other {
     /// `wsrep_node_name`.
     pub name: String,
     pub address: String,
-    pub who: Who,
+    pub who: OtherMemberKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Who {
+pub enum OtherMemberKind {
     /// garbd: a vote without data.
     Arbitrator,
     /// A pod of the StatefulSet whose server does not respond: a joiner, a server that hangs, or one that died in the last seconds.
@@ -83,13 +83,13 @@ pub enum Apart {
 impl Groups {
     #[must_use]
     pub fn of(seen: &Snapshot) -> Self {
-        let mut views: BTreeMap<View, BTreeMap<Ordinal, &Galera>> = BTreeMap::new();
+        let mut views: BTreeMap<ReportedView, BTreeMap<Ordinal, &Galera>> = BTreeMap::new();
         let mut apart = BTreeMap::new();
         for (ordinal, member) in &seen.members {
             let ordinal = *ordinal;
             match place(member) {
                 Ok(galera) => {
-                    views.entry(View::of(galera)).or_default().insert(ordinal, galera);
+                    views.entry(ReportedView::of(galera)).or_default().insert(ordinal, galera);
                 }
                 Err(reason) => {
                     apart.insert(ordinal, reason);
@@ -136,7 +136,7 @@ impl Groups {
     #[must_use]
     pub fn joiners(&self, seen: &Snapshot) -> BTreeSet<Ordinal> {
         let listed = self.primaries().flat_map(|component| &component.others).filter_map(|other| match other.who {
-            Who::Unresponsive(ordinal) => Some(ordinal),
+            OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
             _ => None,
         });
         let waiting = listed.filter(|ordinal| seen.members.get(ordinal).is_some_and(is_starting));
@@ -168,7 +168,7 @@ pub fn donors(seen: &Snapshot) -> BTreeSet<Ordinal> {
 /// Whether a server that starts from `joiner` can get an IST from `donor`: same state UUID, not ahead, and the next write set
 /// still in the donor's cache. `None`: the donor does not report that.
 #[must_use]
-pub fn ist_possible(joiner: &Position, donor: &Status) -> Option<bool> {
+pub fn ist_possible(joiner: &Position, donor: &WsrepStatus) -> Option<bool> {
     let Some((history, seqno)) = joiner.known() else { return Some(false) };
     if history != donor.local_state_uuid {
         return Some(false);
@@ -179,7 +179,7 @@ pub fn ist_possible(joiner: &Position, donor: &Status) -> Option<bool> {
 
 /// The view that a server reports; servers with equal views are in one group.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum View {
+enum ReportedView {
     /// The members table of a Primary server: exact.
     Primary { state_uuid: Uuid, members: BTreeSet<Uuid> },
     /// The live list of client addresses. All there is when the table is older than the view, which it is in every
@@ -187,7 +187,7 @@ enum View {
     Addresses { primary: bool, state_uuid: Uuid, addresses: Vec<String> },
 }
 
-impl View {
+impl ReportedView {
     fn of(galera: &Galera) -> Self {
         let status = &galera.status;
         let primary = status.cluster_status == ClusterStatus::Primary;
@@ -240,15 +240,17 @@ fn others(seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>, belongs: impl F
     others
 }
 
-fn who(seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>, row: &ViewMember) -> Who {
+fn who(seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>, row: &ViewMember) -> OtherMemberKind {
     let host = row.address.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
     let named = seen.ordinal_at(&row.name).or_else(|| seen.ordinal_at(host));
     match named.map(|ordinal| (ordinal, &seen.members[&ordinal])) {
         // A restarted server is in the new view under a new id, and for some seconds in the old one under the old id.
-        Some((ordinal, member)) if servers.contains_key(&ordinal) || member.server.known().is_ok() => Who::Elsewhere(ordinal),
-        Some((ordinal, _)) => Who::Unresponsive(ordinal),
-        None if row.address.is_empty() => Who::Arbitrator,
-        None => Who::Stranger,
+        Some((ordinal, member)) if servers.contains_key(&ordinal) || member.server.known().is_ok() => {
+            OtherMemberKind::Elsewhere(ordinal)
+        }
+        Some((ordinal, _)) => OtherMemberKind::Unresponsive(ordinal),
+        None if row.address.is_empty() => OtherMemberKind::Arbitrator,
+        None => OtherMemberKind::Stranger,
     }
 }
 
@@ -267,7 +269,7 @@ fn place(member: &Member) -> Result<&Galera, Apart> {
 /// A server process that does not take connections yet.
 fn is_starting(member: &Member) -> bool {
     let closed = matches!(&member.server, Fact::Unknown(Why::NoSql { obstacle: Obstacle::NoSocket | Obstacle::Starting, .. }));
-    closed && member.files.known().is_ok_and(|disk| disk.process != Process::None)
+    closed && member.files.known().is_ok_and(|disk| disk.process != ServerProcess::None)
 }
 
 fn galera_of(seen: &Snapshot, ordinal: Ordinal) -> Option<&Galera> {

@@ -11,7 +11,7 @@ fn ordinals(numbers: &[u32]) -> BTreeSet<Ordinal> {
 }
 
 /// Of each component: Primary or not, ordinals, number of members, other members.
-fn shape(groups: &Groups) -> Vec<(bool, Vec<u32>, usize, Vec<Who>)> {
+fn shape(groups: &Groups) -> Vec<(bool, Vec<u32>, usize, Vec<OtherMemberKind>)> {
     let component = |component: &Component| {
         let ordinals = component.ordinals.iter().map(|ordinal| ordinal.0).collect();
         let others = component.others.iter().map(|other| other.who).collect();
@@ -22,13 +22,21 @@ fn shape(groups: &Groups) -> Vec<(bool, Vec<u32>, usize, Vec<Who>)> {
 
 #[test]
 fn recorded_moments_give_the_components_that_were_there() {
-    let unresponsive = Who::Unresponsive(Ordinal(2));
+    let unresponsive = OtherMemberKind::Unresponsive(Ordinal(2));
     for (name, seen, expected) in [
         ("healthy", healthy_galera(), vec![(true, vec![0, 1, 2], 3, vec![])]),
         ("three", moment(["three-n1", "three-n2", "three-n3"]), vec![(true, vec![0, 1, 2], 3, vec![])]),
         ("joiner", moment(["joiner-n1", "joiner-n2", "-"]), vec![(true, vec![0, 1], 3, vec![unresponsive])]),
-        ("garbd", moment(["garbd-n1", "garbd-n2", "garbd-n3"]), vec![(true, vec![0, 1, 2], 4, vec![Who::Arbitrator])]),
-        ("killed", moment(["killed-10s-n1", "killed-10s-n2", "-"]), vec![(true, vec![0, 1], 3, vec![Who::Arbitrator])]),
+        (
+            "garbd",
+            moment(["garbd-n1", "garbd-n2", "garbd-n3"]),
+            vec![(true, vec![0, 1, 2], 4, vec![OtherMemberKind::Arbitrator])],
+        ),
+        (
+            "killed",
+            moment(["killed-10s-n1", "killed-10s-n2", "-"]),
+            vec![(true, vec![0, 1], 3, vec![OtherMemberKind::Arbitrator])],
+        ),
         ("cut off", cut_off(), vec![(true, vec![0, 1], 2, vec![]), (false, vec![2], 1, vec![])]),
         ("split brain", split_brain(), vec![(true, vec![0, 1], 2, vec![]), (true, vec![2], 1, vec![])]),
         ("zero", zero_uuid(), vec![(true, vec![0, 1, 2], 3, vec![])]),
@@ -49,8 +57,11 @@ fn recorded_moments_give_the_components_that_were_there() {
 #[test]
 fn a_member_that_died_a_second_ago_is_still_in_the_view() {
     let seen = moment(["killed-1s-n1", "-", "-"]);
-    let others: Vec<Who> = Groups::of(&seen).components.remove(0).others.into_iter().map(|other| other.who).collect();
-    assert_eq!(others, [Who::Unresponsive(Ordinal(1)), Who::Unresponsive(Ordinal(2)), Who::Arbitrator]);
+    let others: Vec<OtherMemberKind> = Groups::of(&seen).components.remove(0).others.into_iter().map(|other| other.who).collect();
+    assert_eq!(
+        others,
+        [OtherMemberKind::Unresponsive(Ordinal(1)), OtherMemberKind::Unresponsive(Ordinal(2)), OtherMemberKind::Arbitrator]
+    );
 }
 
 #[test]
@@ -79,7 +90,7 @@ fn views_of_two_moments_are_unsettled_and_no_split_brain() {
     let groups = Groups::of(&mixed);
     assert!(groups.unsettled() && groups.split_brain().is_empty());
     assert_eq!(groups.components.len(), 2);
-    assert_eq!(groups.components[0].others[0].who, Who::Elsewhere(Ordinal(0)));
+    assert_eq!(groups.components[0].others[0].who, OtherMemberKind::Elsewhere(Ordinal(0)));
 }
 
 #[test]
@@ -115,7 +126,7 @@ fn non_primary_servers_that_see_each_other_are_one_component() {
     assert_eq!(shape(&Groups::of(&seen)), [(false, vec![0, 1], 2, vec![]), (false, vec![2], 1, vec![])]);
     // If one of them does not respond, the other still has it in its view.
     silence(&mut seen, 1);
-    assert_eq!(shape(&Groups::of(&seen))[0], (false, vec![0], 2, vec![Who::Unresponsive(Ordinal(1))]));
+    assert_eq!(shape(&Groups::of(&seen))[0], (false, vec![0], 2, vec![OtherMemberKind::Unresponsive(Ordinal(1))]));
 }
 
 #[test]
@@ -140,7 +151,7 @@ fn without_the_members_table_addresses_decide_and_more_servers_than_addresses_ar
 fn a_joiner_is_a_listed_pod_whose_server_runs_without_sql() {
     let mut seen = moment(["joiner-n1", "joiner-n2", "-"]);
     assert_eq!(Groups::of(&seen).joiners(&seen), ordinals(&[2]));
-    files_of(&mut seen, 2).process = Process::None;
+    files_of(&mut seen, 2).process = ServerProcess::None;
     assert!(Groups::of(&seen).joiners(&seen).is_empty());
     let mut by_its_word = healthy_galera();
     galera_mut(&mut by_its_word, 1).status.local_state = LocalState::Joined;
@@ -155,7 +166,7 @@ fn a_joiner_is_a_listed_pod_whose_server_runs_without_sql() {
 fn a_member_desynced_by_hand_is_no_donor() {
     let mut seen = healthy_galera();
     galera_mut(&mut seen, 2).status =
-        Status::from_variables(&variables(fixture!("galera-10.11/desynced-n3-status.tsv"))).unwrap();
+        WsrepStatus::from_variables(&variables(fixture!("galera-10.11/desynced-n3-status.tsv"))).unwrap();
     assert_eq!(donors(&seen), ordinals(&[2]));
     galera_mut(&mut seen, 2).desync = true;
     assert!(donors(&seen).is_empty());
@@ -180,7 +191,7 @@ fn the_votes_of_arbitrators_and_joiners_count() {
 #[test]
 fn an_incremental_transfer_needs_the_next_write_set_in_the_donors_cache() {
     let history = uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
-    let mut donor = Status::from_variables(&variables(fixture!("galera-10.11/healthy-n1-status.tsv"))).unwrap();
+    let mut donor = WsrepStatus::from_variables(&variables(fixture!("galera-10.11/healthy-n1-status.tsv"))).unwrap();
     donor.cached_downto = Some(268);
     donor.last_committed = Some(400);
     let from = |uuid, seqno| ist_possible(&Position { uuid, seqno, gtid: None }, &donor);

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fact::{Fact, Why};
 use super::kubernetes::StatefulSet;
-use super::operator::{ApiGroup, Backup, OperatorVersion, OperatorView};
+use super::operator::{ApiGroup, OperatorBackup, OperatorVersion, OperatorView};
 use super::operator_version::{self, OperatorDeployment};
 
 /// What creates and changes the StatefulSet. Those of the Bitnami chart and those written by hand are both [`Manager::StatefulSet`];
@@ -29,7 +29,7 @@ pub struct Operator {
     /// Spec and status of the object. Optional: commands also work without the permission to read it.
     pub view: Fact<OperatorView>,
     /// Its `Backup` and `PhysicalBackup` objects, with the jobs that were seen of each.
-    pub backups: Fact<Vec<Backup>>,
+    pub backups: Fact<Vec<OperatorBackup>>,
     /// The Deployments of which one is this operator. Optional, and not read while watching.
     pub deployments: Fact<Vec<OperatorDeployment>>,
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::binary_log::LogStart;
 use super::fact::Fact;
-use super::folders::Contents;
+use super::folders::FolderContents;
 use super::gtid::{Errant, Gtid, GtidList, GtidState};
 use super::replica::{Channel, IoThread};
 use super::version::Version;
@@ -49,7 +49,7 @@ pub struct Server {
     pub connections: Connections,
     /// The directories that it writes to, by its variables: absolute, or relative to the data directory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub folders: BTreeMap<Contents, String>,
+    pub folders: BTreeMap<FolderContents, String>,
     #[serde(default)]
     pub access: Access,
     /// `@@lower_case_table_names` is not 0: `Shop` and `shop` are one name.
@@ -189,7 +189,7 @@ impl Gtids {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Galera {
-    pub status: wsrep::Status,
+    pub status: wsrep::WsrepStatus,
     /// `mysql.wsrep_cluster_members`: the last *Primary* view this server was in.
     pub view: Vec<wsrep::ViewMember>,
     pub cluster_name: String,

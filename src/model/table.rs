@@ -7,13 +7,13 @@ use std::fmt::Write as _;
 pub struct Table {
     pub database: String,
     pub name: String,
-    pub columns: Vec<Column>,
+    pub columns: Vec<TableColumn>,
     /// Empty: there is none, or rows cannot be selected by it exactly.
     pub key: Vec<KeyColumn>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Column {
+pub struct TableColumn {
     pub name: String,
     /// A row of such values may be larger than `max_allowed_packet`, and would count as NULL.
     pub is_large: bool,
@@ -58,7 +58,7 @@ impl Form {
 
 /// The rows after one key, up to another one. `None`: from the first, or to the last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Range {
+pub struct KeyRange {
     pub after: Option<Vec<String>>,
     pub to: Option<Vec<String>>,
 }
@@ -91,7 +91,7 @@ impl Table {
 
     /// The checksum of a row. `QUOTE` keeps NULL and the borders between values apart.
     fn row(&self) -> String {
-        let value = |column: &Column| {
+        let value = |column: &TableColumn| {
             let value = format!("CAST({} AS BINARY)", identifier(&column.name));
             if column.is_large { format!("QUOTE(MD5({value}))") } else { format!("QUOTE({value})") }
         };
@@ -111,7 +111,7 @@ impl Table {
         ways
     }
 
-    fn within(&self, range: &Range) -> String {
+    fn within(&self, range: &KeyRange) -> String {
         let after = range.after.as_ref().map(|values| format!("({})", self.beyond('>', values).join(" OR ")));
         let to = range.to.as_ref().map(|values| {
             let mut ways = self.beyond('<', values);
@@ -131,7 +131,7 @@ impl Table {
     #[must_use]
     pub fn border(&self, after: Option<&Vec<String>>, rows: u64) -> String {
         let literals: Vec<String> = self.key.iter().map(KeyColumn::literal).collect();
-        let range = Range { after: after.cloned(), to: None };
+        let range = KeyRange { after: after.cloned(), to: None };
         format!(
             "SELECT {} FROM {}{} ORDER BY {} LIMIT {}, 1",
             literals.join(", "),
@@ -144,13 +144,13 @@ impl Table {
 
     /// How many rows there are in a range, and their checksum.
     #[must_use]
-    pub fn sum(&self, range: &Range) -> String {
+    pub fn sum(&self, range: &KeyRange) -> String {
         format!("SELECT COUNT(*), COALESCE(BIT_XOR({}), 0) FROM {}{}", self.row(), self.sql(), self.within(range))
     }
 
     /// The checksum and the key of every row in a range.
     #[must_use]
-    pub fn rows(&self, range: &Range) -> String {
+    pub fn rows(&self, range: &KeyRange) -> String {
         let literals: Vec<String> = self.key.iter().map(KeyColumn::literal).collect();
         format!("SELECT {}, {} FROM {}{}", self.row(), literals.join(", "), self.sql(), self.within(range))
     }
@@ -195,7 +195,7 @@ mod tests {
         Table {
             database: "d".to_owned(),
             name: "t".to_owned(),
-            columns: vec![Column { name: "id".to_owned(), is_large: false }],
+            columns: vec![TableColumn { name: "id".to_owned(), is_large: false }],
             key,
         }
     }
@@ -203,12 +203,12 @@ mod tests {
     #[test]
     fn a_range_follows_the_order_of_the_key() {
         let key = |shop: &str, id: &str| Some(vec![shop.to_owned(), id.to_owned()]);
-        let range = Range { after: key("_utf8mb4 X'41'", "7"), to: key("_utf8mb4 X'42'", "9") };
+        let range = KeyRange { after: key("_utf8mb4 X'41'", "7"), to: key("_utf8mb4 X'42'", "9") };
         let wanted = " WHERE ((`shop``s` > _utf8mb4 X'41') OR (`shop``s` = _utf8mb4 X'41' AND `id` > 7)) AND \
                       ((`shop``s` < _utf8mb4 X'42') OR (`shop``s` = _utf8mb4 X'42' AND `id` < 9) OR \
                       (`shop``s` = _utf8mb4 X'42' AND `id` = 9))";
         assert_eq!(table().within(&range), wanted);
-        assert_eq!(table().within(&Range::default()), "");
+        assert_eq!(table().within(&KeyRange::default()), "");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::disk::StateFile;
 use super::fact::{Fact, Why};
 use super::names::Ordinal;
-use super::operator::Mode;
+use super::operator::ClusterMode;
 use super::server::Server;
 use super::snapshot::{Member, Snapshot};
 use super::source::{Source, source_of};
@@ -103,7 +103,7 @@ fn is_meant_for_galera(seen: &Snapshot) -> bool {
     let down = |member: &Member| matches!(member.server, Fact::Unknown(Why::NotRunning(_))) && member.files.known().is_err();
     let nothing_known = seen.members.values().all(down);
     let objects = &seen.objects;
-    let told = objects.manager.view().map(|view| view.spec.mode == Mode::Galera);
+    let told = objects.manager.view().map(|view| view.spec.mode == ClusterMode::Galera);
     nothing_known && told.unwrap_or(!objects.stateful_set.layout.galera_signs.is_empty())
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::disk::{Copying, Side};
+use super::disk::{Copying, TransferSide};
 use super::fact::{Fact, Why};
 use super::galera::{Groups, donors};
 use super::names::Ordinal;
@@ -36,10 +36,10 @@ impl Transfer {
     /// Every transfer that is seen on at least one side, by joiner.
     #[must_use]
     pub fn all(seen: &Snapshot, groups: &Groups) -> Vec<Self> {
-        let on = |side: Side| seen.members.keys().copied().filter(move |ordinal| copying(seen, *ordinal, side).is_some());
-        let joiners: BTreeSet<Ordinal> = groups.joiners(seen).into_iter().chain(on(Side::Joiner)).collect();
-        let donors: BTreeSet<Ordinal> = donors(seen).into_iter().chain(on(Side::Donor)).collect();
-        let gives_to = |donor: Ordinal| seen.ordinal_at(copying(seen, donor, Side::Donor)?.peer.as_deref()?);
+        let on = |side: TransferSide| seen.members.keys().copied().filter(move |ordinal| copying(seen, *ordinal, side).is_some());
+        let joiners: BTreeSet<Ordinal> = groups.joiners(seen).into_iter().chain(on(TransferSide::Joiner)).collect();
+        let donors: BTreeSet<Ordinal> = donors(seen).into_iter().chain(on(TransferSide::Donor)).collect();
+        let gives_to = |donor: Ordinal| seen.ordinal_at(copying(seen, donor, TransferSide::Donor)?.peer.as_deref()?);
         let donor_of = |joiner: Ordinal| {
             let told = donors.iter().copied().find(|donor| gives_to(*donor) == Some(joiner));
             let only =
@@ -54,8 +54,8 @@ impl Transfer {
     }
 
     fn between(seen: &Snapshot, joiner: Option<Ordinal>, donor: Option<Ordinal>) -> Self {
-        let gives = donor.and_then(|donor| copying(seen, donor, Side::Donor));
-        let takes = joiner.and_then(|joiner| copying(seen, joiner, Side::Joiner));
+        let gives = donor.and_then(|donor| copying(seen, donor, TransferSide::Donor));
+        let takes = joiner.and_then(|joiner| copying(seen, joiner, TransferSide::Joiner));
         Self {
             joiner,
             donor,
@@ -87,7 +87,7 @@ impl Transfer {
     }
 }
 
-fn copying(seen: &Snapshot, ordinal: Ordinal, side: Side) -> Option<&Copying> {
+fn copying(seen: &Snapshot, ordinal: Ordinal, side: TransferSide) -> Option<&Copying> {
     seen.members.get(&ordinal)?.files.known().ok()?.copying.as_ref().filter(|copying| copying.side == side)
 }
 
@@ -129,7 +129,7 @@ mod tests {
     use super::*;
     use crate::model::testing::{files_of, healthy_galera};
 
-    fn copies(seen: &mut Snapshot, ordinal: u32, side: Side, peer: Option<&str>, seconds: u64, mib: u64) {
+    fn copies(seen: &mut Snapshot, ordinal: u32, side: TransferSide, peer: Option<&str>, seconds: u64, mib: u64) {
         files_of(seen, ordinal).copying =
             Some(Copying { side, method: "rsync".to_owned(), seconds, peer: peer.map(str::to_owned), bytes: Some(mib << 20) });
     }
@@ -137,13 +137,13 @@ mod tests {
     #[test]
     fn two_sides_make_a_transfer_with_a_pace() {
         let mut seen = healthy_galera();
-        copies(&mut seen, 0, Side::Donor, Some("db-2.db"), 20, 2000);
-        copies(&mut seen, 2, Side::Joiner, None, 25, 400);
+        copies(&mut seen, 0, TransferSide::Donor, Some("db-2.db"), 20, 2000);
+        copies(&mut seen, 2, TransferSide::Joiner, None, 25, 400);
         let [transfer] = &Transfer::all(&seen, &Groups::of(&seen))[..] else { panic!("one transfer") };
         assert_eq!((transfer.joiner, transfer.donor), (Some(Ordinal(2)), Some(Ordinal(0))));
         assert_eq!((transfer.running, transfer.pace(), transfer.left()), (Some(20), Some(20 << 20), Some(80)));
         // In its first seconds the rate is not meaningful.
-        copies(&mut seen, 0, Side::Donor, Some("db-2.db"), 9, 2000);
+        copies(&mut seen, 0, TransferSide::Donor, Some("db-2.db"), 9, 2000);
         let transfer = &Transfer::all(&seen, &Groups::of(&seen))[0];
         assert_eq!((transfer.pace(), transfer.left(), transfer.missing()), (None, None, Some(1600 << 20)));
     }
@@ -151,13 +151,13 @@ mod tests {
     #[test]
     fn a_transfer_of_which_one_side_is_hidden_makes_nothing_up() {
         let mut seen = healthy_galera();
-        copies(&mut seen, 2, Side::Joiner, None, 25, 400);
+        copies(&mut seen, 2, TransferSide::Joiner, None, 25, 400);
         seen.members.get_mut(&Ordinal(0)).unwrap().files = Fact::Unknown(Why::NotAsked);
         let transfer = &Transfer::all(&seen, &Groups::of(&seen))[0];
         assert_eq!((transfer.donor, transfer.missing(), transfer.left()), (None, None, None));
         assert_eq!(transfer.running, Some(25), "since the joiner waits");
         let mut alone = healthy_galera();
-        copies(&mut alone, 0, Side::Donor, Some("10.9.9.9"), 20, 2000);
+        copies(&mut alone, 0, TransferSide::Donor, Some("10.9.9.9"), 20, 2000);
         let transfer = &Transfer::all(&alone, &Groups::of(&alone))[0];
         assert_eq!((transfer.joiner, transfer.donor), (None, Some(Ordinal(0))));
     }
@@ -165,9 +165,9 @@ mod tests {
     #[test]
     fn two_transfers_at_once_are_distinguished_by_their_targets() {
         let mut seen = healthy_galera();
-        copies(&mut seen, 0, Side::Donor, Some("db-1.db"), 20, 2000);
-        copies(&mut seen, 1, Side::Joiner, None, 25, 1);
-        copies(&mut seen, 2, Side::Joiner, None, 25, 1);
+        copies(&mut seen, 0, TransferSide::Donor, Some("db-1.db"), 20, 2000);
+        copies(&mut seen, 1, TransferSide::Joiner, None, 25, 1);
+        copies(&mut seen, 2, TransferSide::Joiner, None, 25, 1);
         let found = Transfer::all(&seen, &Groups::of(&seen));
         assert_eq!(
             found.iter().map(|one| (one.joiner, one.donor)).collect::<Vec<_>>(),

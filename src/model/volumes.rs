@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::disk::{Disk, Process, StateFile};
+use super::disk::{Disk, ServerProcess, StateFile};
 use super::gtid::GtidState;
 
 /// A `PersistentVolumeClaim`.
@@ -79,7 +79,7 @@ impl Holds {
             return Self::Nothing;
         }
         let unknown = |why: &str| Self::Unknown(why.to_owned());
-        if files.process != Process::None {
+        if files.process != ServerProcess::None {
             return unknown("a server runs on it");
         }
         match &files.grastate {

@@ -34,7 +34,7 @@ pub enum LocalState {
 /// One server's view. Counters are since the server's start.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Status {
+pub struct WsrepStatus {
     pub cluster_status: ClusterStatus,
     pub local_state: LocalState,
     /// The name that the server gives to the state (`wsrep_local_state_comment`), for display.
@@ -92,7 +92,7 @@ pub struct ViewMember {
     pub address: String,
 }
 
-impl Status {
+impl WsrepStatus {
     #[must_use]
     pub fn is_primary(&self) -> bool {
         self.cluster_status == ClusterStatus::Primary
@@ -221,15 +221,15 @@ mod tests {
     use super::*;
     use crate::model::testing::{fixture, fixtures, variables};
 
-    fn status(fixture: &str) -> Status {
-        Status::from_variables(&variables(fixture)).unwrap()
+    fn status(fixture: &str) -> WsrepStatus {
+        WsrepStatus::from_variables(&variables(fixture)).unwrap()
     }
 
     #[test]
     fn a_healthy_member_reads_completely() {
         assert_eq!(
             status(fixture!("galera-10.11/healthy-n1-status.tsv")),
-            Status {
+            WsrepStatus {
                 cluster_status: ClusterStatus::Primary,
                 local_state: LocalState::Synced,
                 state_comment: "Synced".to_owned(),
@@ -277,7 +277,7 @@ mod tests {
     #[test]
     fn every_recorded_status_is_readable() {
         for (path, bytes) in fixtures("status.tsv") {
-            let read = Status::from_variables(&variables(&String::from_utf8(bytes).unwrap()));
+            let read = WsrepStatus::from_variables(&variables(&String::from_utf8(bytes).unwrap()));
             assert!(read.is_ok(), "{path}: {read:?}");
         }
     }
@@ -299,7 +299,7 @@ mod tests {
         all.insert("wsrep_cluster_conf_id".to_owned(), "-1".to_owned());
         all.insert("wsrep_incoming_addresses".to_owned(), "AUTO,AUTO".to_owned());
         all.insert("wsrep_local_state".to_owned(), "7".to_owned());
-        let read = Status::from_variables(&all).unwrap();
+        let read = WsrepStatus::from_variables(&all).unwrap();
         assert_eq!((read.conf_id, read.local_state), (None, LocalState::Other("7".to_owned())));
         assert_eq!(read.incoming_addresses, ["AUTO", "AUTO"]);
         for (name, value, problem) in [
@@ -314,7 +314,7 @@ mod tests {
                 Some(value) => damaged.insert(name.to_owned(), value.to_owned()),
                 None => damaged.remove(name),
             };
-            assert_eq!(Status::from_variables(&damaged), Err(problem.to_owned()));
+            assert_eq!(WsrepStatus::from_variables(&damaged), Err(problem.to_owned()));
         }
     }
 

@@ -12,9 +12,9 @@ use tokio::time::{sleep, timeout};
 use crate::api::sql::connection::Connection;
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
-use crate::model::comparison::{ComparedTable, Difference, Kind, Sameness};
+use crate::model::comparison::{ComparedTable, Difference, DifferenceKind, Sameness};
 use crate::model::fact::Why;
-use crate::model::table::{Column, Form, KeyColumn, Range, Table, is_large};
+use crate::model::table::{Form, KeyColumn, KeyRange, Table, TableColumn, is_large};
 
 /// How many different rows of a table are named.
 pub const NAMED: usize = 20;
@@ -104,12 +104,12 @@ impl Reader {
     /// They cannot be listed.
     pub async fn tables(&mut self) -> Result<Vec<Table>, String> {
         let (names, all, keys) = (self.rows(TABLES).await?, self.rows(COLUMNS).await?, self.rows(KEYS).await?);
-        let mut columns: BTreeMap<Name, Vec<(Column, Option<Form>)>> = BTreeMap::new();
+        let mut columns: BTreeMap<Name, Vec<(TableColumn, Option<Form>)>> = BTreeMap::new();
         for row in all {
             let [Some(database), Some(table), Some(name), Some(kind), set] = fields(row)? else {
                 return Err(UNREADABLE.to_owned());
             };
-            let column = Column { name, is_large: is_large(&kind) };
+            let column = TableColumn { name, is_large: is_large(&kind) };
             columns.entry((database, table)).or_default().push((column, Form::of(&kind, set.as_deref())));
         }
         let mut primary: BTreeMap<Name, Vec<String>> = BTreeMap::new();
@@ -210,7 +210,7 @@ async fn part(
     size: u64,
 ) -> Result<(u64, Option<Vec<String>>), String> {
     let to = if table.key.is_empty() { None } else { reference.rows(&table.border(after.as_ref(), size)).await?.pop() };
-    let range = Range { after, to: to.and_then(|row| row.into_iter().collect()) };
+    let range = KeyRange { after, to: to.and_then(|row| row.into_iter().collect()) };
     let sum = table.sum(&range);
     let first = reference.rows(&sum).await?;
     let position = reference.position().await?;
@@ -245,12 +245,12 @@ async fn differences(
     reference: &mut Reader,
     other: &mut Reader,
     table: &Table,
-    range: &Range,
+    range: &KeyRange,
 ) -> Result<Vec<Difference>, String> {
     if table.key.is_empty() {
         return Ok(match settle(reference, other, &table.sum(range)).await? {
             Settled::Same => Vec::new(),
-            Settled::Different(..) => vec![Difference { key: None, kind: Kind::OtherValues }],
+            Settled::Different(..) => vec![Difference { key: None, kind: DifferenceKind::OtherValues }],
         });
     }
     let rows = table.rows(range);
@@ -263,9 +263,9 @@ async fn differences(
     for key in keys {
         if let Settled::Different(ours, theirs) = settle(reference, other, &table.one(&key)).await? {
             let kind = match (ours.is_empty(), theirs.is_empty()) {
-                (_, true) => Kind::Missing,
-                (true, _) => Kind::Extra,
-                _ => Kind::OtherValues,
+                (_, true) => DifferenceKind::Missing,
+                (true, _) => DifferenceKind::Extra,
+                _ => DifferenceKind::OtherValues,
             };
             found.push(Difference { key: Some(table.readable(&key)), kind });
         }

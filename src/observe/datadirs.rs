@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::disruption::get_local_volumes;
 use crate::api::objects::{Pods, Scope, get_nodes, list_claims, list_pods};
-use crate::api::pod_log::{Part, log_end};
+use crate::api::pod_log::{LogPart, log_end};
 use crate::api::{Api, Password, PodRef};
 use crate::failure::Failure;
 use crate::model::fact::{Fact, Why};
@@ -152,7 +152,7 @@ pub async fn in_logs(api: &Api, seen: &Snapshot, ordinals: impl IntoIterator<Ite
         seen.members.get(ordinal).and_then(|member| member.pod.as_ref()).is_some_and(|pod| pod.node.is_some())
     };
     let reads = ordinals.into_iter().filter(has_pod).map(|ordinal| async move {
-        let log = log_end(api, &container(seen, ordinal), Part::Latest, LOG_LINES).await;
+        let log = log_end(api, &container(seen, ordinal), LogPart::Latest, LOG_LINES).await;
         let position = at_rest_in_log(log.known().ok()?)?;
         Some((ordinal, Recovered { by: RecoveredBy::StartLog, position: Fact::Known(position) }))
     });

@@ -24,7 +24,7 @@ pub struct Extras {
 }
 
 /// The results of the lists.
-pub struct Found {
+pub struct ListedExtras {
     pub claims: Fact<ByNamespace<Claim>>,
     pub services: Fact<ByNamespace<Service>>,
     pub slices: Fact<ByNamespace<EndpointSlice>>,
@@ -50,18 +50,18 @@ impl Extras {
     }
 
     /// Waits for all of them, up to `limit`.
-    pub async fn wait(self, limit: Duration) -> Found {
+    pub async fn wait(self, limit: Duration) -> ListedExtras {
         let (claims, services, slices, events) = tokio::join!(
             within(limit, joined(self.claims)),
             within(limit, joined(self.services)),
             within(limit, joined(self.slices)),
             within(limit, joined(self.events)),
         );
-        Found { claims, services, slices, events }
+        ListedExtras { claims, services, slices, events }
     }
 }
 
-impl Found {
+impl ListedExtras {
     /// Adds to a snapshot the objects that concern its StatefulSet.
     pub fn share(&self, snapshot: &mut Snapshot) {
         let namespace = snapshot.target.namespace.clone();

@@ -52,7 +52,7 @@ impl From<Found> for Fleet {
 }
 
 /// The clusters to check.
-struct Which<'a> {
+struct ClusterFilter<'a> {
     scope: Scope<'a>,
     selector: Option<&'a str>,
     /// Include `MariaDB` objects without a StatefulSet.
@@ -74,7 +74,14 @@ pub async fn fleet(
     each: impl FnMut(&Snapshot),
 ) -> Result<Fleet, Failure> {
     // The selector is for labels of StatefulSets, so it excludes objects without one.
-    Box::pin(observe_all(api, Which { scope, selector, unmade: selector.is_none(), journals: true }, depth, |_| true, each)).await
+    Box::pin(observe_all(
+        api,
+        ClusterFilter { scope, selector, unmade: selector.is_none(), journals: true },
+        depth,
+        |_| true,
+        each,
+    ))
+    .await
 }
 
 /// Only clusters whose objects `are_meant`; the pods of the others are not checked.
@@ -87,19 +94,19 @@ pub async fn clusters(
     depth: Depth,
     are_meant: impl Fn(&Snapshot) -> bool,
 ) -> Result<Vec<Snapshot>, Failure> {
-    let which = Which { scope, selector: None, unmade: false, journals: false };
+    let which = ClusterFilter { scope, selector: None, unmade: false, journals: false };
     Ok(Box::pin(observe_all(api, which, depth, are_meant, |_| ())).await?.clusters)
 }
 
 /// Its future is large: callers box it.
 async fn observe_all(
     api: &Api,
-    which: Which<'_>,
+    which: ClusterFilter<'_>,
     depth: Depth,
     are_meant: impl Fn(&Snapshot) -> bool,
     mut each: impl FnMut(&Snapshot),
 ) -> Result<Fleet, Failure> {
-    let Which { scope, selector, unmade, journals } = which;
+    let ClusterFilter { scope, selector, unmade, journals } = which;
     let extras = Extras::ask(api, scope);
     let managers = manager::AskedAll::ask(api, scope, unmade);
     let needed = try_join(list_stateful_sets(api, scope, selector), list_pods(api, scope, &Pods::OfAnySet));

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::sync::Semaphore;
 
-use crate::api::pod_log::{Part, log_end};
+use crate::api::pod_log::{LogPart, log_end};
 use crate::api::{Api, PodRef};
 use crate::model::fact::Fact;
 use crate::model::galera::Groups;
@@ -25,7 +25,7 @@ const LINES: i64 = 500;
 const RECENT: i64 = 900;
 
 /// The log of the last failed run of a container.
-pub struct Ended {
+pub struct FailedRunLog {
     ordinal: Ordinal,
     container: String,
     began: Option<Timestamp>,
@@ -33,15 +33,15 @@ pub struct Ended {
 }
 
 /// A failed container, and where the log of that run is.
-pub struct Failed<'a> {
+pub struct FailedContainer<'a> {
     pub container: &'a Container,
     end: &'a ContainerEnd,
-    pub part: Part,
+    pub part: LogPart,
 }
 
 /// One failed run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Run {
+pub struct FailedRun {
     pub pod: String,
     uid: String,
     container: String,
@@ -49,8 +49,8 @@ pub struct Run {
 }
 
 /// The last failed runs in a cluster. Empty if every pod is Ready.
-pub fn runs(seen: &Snapshot) -> Vec<Run> {
-    let run = |(_, pod, failed): (Ordinal, &Pod, Failed<'_>)| Run {
+pub fn runs(seen: &Snapshot) -> Vec<FailedRun> {
+    let run = |(_, pod, failed): (Ordinal, &Pod, FailedContainer<'_>)| FailedRun {
         pod: pod.name.clone(),
         uid: pod.uid.clone(),
         container: failed.container.name.clone(),
@@ -59,7 +59,7 @@ pub fn runs(seen: &Snapshot) -> Vec<Run> {
     all_failed(seen).map(run).collect()
 }
 
-fn all_failed(seen: &Snapshot) -> impl Iterator<Item = (Ordinal, &Pod, Failed<'_>)> {
+fn all_failed(seen: &Snapshot) -> impl Iterator<Item = (Ordinal, &Pod, FailedContainer<'_>)> {
     let database = &seen.objects.stateful_set.layout.container;
     seen.members.iter().filter_map(|(ordinal, member)| {
         let pod = member.pod.as_ref()?;
@@ -68,11 +68,11 @@ fn all_failed(seen: &Snapshot) -> impl Iterator<Item = (Ordinal, &Pod, Failed<'_
 }
 
 /// The logs of these runs, read in parallel.
-pub async fn of_failed_runs(api: &Api, seen: &Snapshot, limit: Duration, permits: Option<&Semaphore>) -> Vec<Ended> {
-    let reads = all_failed(seen).map(|(ordinal, pod, Failed { container, end, part })| async move {
+pub async fn of_failed_runs(api: &Api, seen: &Snapshot, limit: Duration, permits: Option<&Semaphore>) -> Vec<FailedRunLog> {
+    let reads = all_failed(seen).map(|(ordinal, pod, FailedContainer { container, end, part })| async move {
         let place = place(seen, &pod.name, &container.name);
         let log = end_of(api, &place, part, limit, permits).await;
-        Ended { ordinal, container: place.container, began: end.started, log }
+        FailedRunLog { ordinal, container: place.container, began: end.started, log }
     });
     join_all(reads).await
 }
@@ -82,7 +82,7 @@ fn place(seen: &Snapshot, pod: &str, container: &str) -> PodRef {
 }
 
 /// The end of one log, with a time limit of its own.
-pub async fn end_of(api: &Api, place: &PodRef, part: Part, limit: Duration, permits: Option<&Semaphore>) -> Fact<String> {
+pub async fn end_of(api: &Api, place: &PodRef, part: LogPart, limit: Duration, permits: Option<&Semaphore>) -> Fact<String> {
     // The semaphore is never closed.
     let _permit = match permits {
         Some(permits) => permits.acquire().await.ok(),
@@ -92,7 +92,7 @@ pub async fn end_of(api: &Api, place: &PodRef, part: Part, limit: Duration, perm
 }
 
 /// The container that keeps a pod from being Ready: the first failed init container, or else the server's.
-fn failed<'a>(pod: &'a Pod, database: &str, now: Timestamp) -> Option<Failed<'a>> {
+fn failed<'a>(pod: &'a Pod, database: &str, now: Timestamp) -> Option<FailedContainer<'a>> {
     if pod.ready || pod.deletion.is_some() || pod.node.is_none() {
         return None;
     }
@@ -101,24 +101,24 @@ fn failed<'a>(pod: &'a Pod, database: &str, now: Timestamp) -> Option<Failed<'a>
 }
 
 /// The last run of a container, if it failed and no later run has succeeded.
-pub fn failed_run(container: &Container, now: Timestamp) -> Option<Failed<'_>> {
+pub fn failed_run(container: &Container, now: Timestamp) -> Option<FailedContainer<'_>> {
     let last = container.last_end.as_ref();
     let (end, part) = match &container.state {
-        ContainerState::Terminated(end) => (end, Part::Latest),
-        ContainerState::Waiting { .. } => (last?, Part::Previous),
+        ContainerState::Terminated(end) => (end, LogPart::Latest),
+        ContainerState::Waiting { .. } => (last?, LogPart::Previous),
         ContainerState::Running { .. } => {
             let recent = |end: &&ContainerEnd| end.at.is_some_and(|at| now.duration_since(at).as_secs() < RECENT);
-            (last.filter(recent)?, Part::Previous)
+            (last.filter(recent)?, LogPart::Previous)
         }
         ContainerState::Unreported => return None,
     };
     let has_failed = end.exit_code != 0 || !matches!(container.state, ContainerState::Terminated(_));
-    has_failed.then_some(Failed { container, end, part })
+    has_failed.then_some(FailedContainer { container, end, part })
 }
 
 /// Adds to the snapshot why containers failed. After a failed state transfer, it also reads the logs of the donors: only they contain the
 /// reason.
-pub async fn tell(api: &Api, seen: &mut Snapshot, ended: Vec<Ended>, limit: Duration, permits: Option<&Semaphore>) {
+pub async fn tell(api: &Api, seen: &mut Snapshot, ended: Vec<FailedRunLog>, limit: Duration, permits: Option<&Semaphore>) {
     seen.last_starts = last_starts(seen, &ended);
     let mut starts: Vec<FailedStart> = ended.iter().map(|ended| failed_start(seen, ended)).collect();
     let transfer_failed = |start: &FailedStart| {
@@ -136,7 +136,7 @@ pub async fn tell(api: &Api, seen: &mut Snapshot, ended: Vec<Ended>, limit: Dura
     seen.failed_starts = starts;
 }
 
-fn failed_start(seen: &Snapshot, ended: &Ended) -> FailedStart {
+fn failed_start(seen: &Snapshot, ended: &FailedRunLog) -> FailedStart {
     FailedStart {
         pod: seen.pod_name(ended.ordinal),
         container: ended.container.clone(),
@@ -154,7 +154,7 @@ async fn refusal(
     permits: Option<&Semaphore>,
 ) -> Option<(String, String)> {
     let container = &seen.objects.stateful_set.layout.container;
-    let part = since.map_or(Part::Latest, Part::Since);
+    let part = since.map_or(LogPart::Latest, LogPart::Since);
     let donors = seen.members.iter().filter(|(_, member)| member.server.known().is_ok());
     let reads = donors.map(|(ordinal, _)| async move {
         let pod = seen.pod_name(*ordinal);
@@ -167,11 +167,11 @@ async fn refusal(
 
 /// How the latest runs of crashed members ended that are beside a primary component. Only these logs show whether a member is ahead of it,
 /// and the next start may erase that member's data.
-fn last_starts(seen: &Snapshot, ended: &[Ended]) -> BTreeMap<Ordinal, Fact<Option<LastStart>>> {
+fn last_starts(seen: &Snapshot, ended: &[FailedRunLog]) -> BTreeMap<Ordinal, Fact<Option<LastStart>>> {
     if Groups::of(seen).primaries().next().is_none() {
         return BTreeMap::new();
     }
     let database = &seen.objects.stateful_set.layout.container;
-    let rests = |ended: &&Ended| ended.container == *database && seen.members[&ended.ordinal].files.known().is_err();
+    let rests = |ended: &&FailedRunLog| ended.container == *database && seen.members[&ended.ordinal].files.known().is_err();
     ended.iter().filter(rests).map(|ended| (ended.ordinal, ended.log.clone().map(|log| last_start(&log)))).collect()
 }

@@ -15,7 +15,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Owner, StatefulSet};
 use crate::model::manager::Manager;
 use crate::model::names::Target;
-use crate::model::operator::{ApiGroup, Backup, BackupKind, BackupRun, OperatorView};
+use crate::model::operator::{ApiGroup, BackupKind, BackupRun, OperatorBackup, OperatorView};
 use crate::model::operator_version::OperatorDeployment;
 
 /// The request for the `MariaDB` object with the name of the StatefulSet, in the current API group: the owner is not known yet.
@@ -170,7 +170,7 @@ pub fn owners<'a>(sets: impl IntoIterator<Item = &'a StatefulSet>) -> BTreeSet<A
     sets.into_iter().filter_map(|set| set.owner.as_ref().and_then(Owner::operator)).collect()
 }
 
-type Listed = Fact<ByNamespace<(String, Backup)>>;
+type Listed = Fact<ByNamespace<(String, OperatorBackup)>>;
 
 /// Backups of some API groups, and the Jobs of all.
 struct Backups {
@@ -195,21 +195,21 @@ impl Backups {
     }
 
     /// The backups of one cluster with their runs.
-    fn of(&self, group: ApiGroup, namespace: &str, cluster: &str) -> Fact<Vec<Backup>> {
+    fn of(&self, group: ApiGroup, namespace: &str, cluster: &str) -> Fact<Vec<OperatorBackup>> {
         let mut own = Vec::new();
         for listed in self.listed.get(&group).into_iter().flatten() {
             match listed {
                 Fact::Unknown(why) => return Fact::Unknown(why.clone()),
                 Fact::Known(found) => {
                     let here = found.get(namespace).into_iter().flatten().filter(|(of, _)| of == cluster);
-                    own.extend(here.map(|(_, backup)| Backup { runs: self.runs(namespace, backup), ..backup.clone() }));
+                    own.extend(here.map(|(_, backup)| OperatorBackup { runs: self.runs(namespace, backup), ..backup.clone() }));
                 }
             }
         }
         if self.listed.contains_key(&group) { Fact::Known(own) } else { Fact::Unknown(Why::NotAsked) }
     }
 
-    fn runs(&self, namespace: &str, backup: &Backup) -> Fact<Vec<BackupRun>> {
+    fn runs(&self, namespace: &str, backup: &OperatorBackup) -> Fact<Vec<BackupRun>> {
         match &self.runs {
             Fact::Known(found) => {
                 let here = found.get(namespace).into_iter().flatten().filter(|(owner, _)| owner.is(backup));

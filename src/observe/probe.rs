@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::{certificate, server};
 use crate::api::{script, sql};
-use crate::model::disk::{Copying, Disk, Process, Side, Space, StateFile};
+use crate::model::disk::{Copying, Disk, ServerProcess, Space, StateFile, TransferSide};
 use crate::model::fact::{Fact, Obstacle, Why};
 use crate::model::grastate::Grastate;
 use crate::model::gtid::GtidState;
@@ -116,7 +116,7 @@ pub fn read(output: &[u8], asked: Timestamp) -> Sample {
     let starting = || Why::NoSql { obstacle: Obstacle::Starting, message: "its database is being prepared".to_owned() };
     let server = if files.as_ref().is_ok_and(|disk| disk.preparing) {
         Err(starting())
-    } else if matches!(files, Ok(Disk { process: Process::None, .. })) && !sections.answered() {
+    } else if matches!(files, Ok(Disk { process: ServerProcess::None, .. })) && !sections.answered() {
         Err(Why::NotRunning("no mariadbd process runs in the container".into()))
     } else {
         answers(&sections).and_then(|sets| server::read(&sets, asked).map_err(Why::Failed))
@@ -256,15 +256,15 @@ fn copying(text: &str) -> Option<Copying> {
     let mut lines = text.lines().filter(|line| !line.is_empty());
     let mut words = lines.next()?.split(' ');
     let side = match words.next()? {
-        "donor" => Side::Donor,
-        "joiner" => Side::Joiner,
+        "donor" => TransferSide::Donor,
+        "joiner" => TransferSide::Joiner,
         _ => return None,
     };
     let method = words.next().filter(|method| !method.is_empty())?.to_owned();
     let seconds = words.next()?.parse().ok()?;
     let kib: Option<Vec<u64>> = lines.map(|line| line.split_whitespace().next()?.parse().ok()).collect();
     let bytes = kib.filter(|kib| !kib.is_empty()).map(|kib| kib.iter().sum::<u64>() * 1024);
-    let peer = words.next().map(host).filter(|host| side == Side::Donor && !host.is_empty()).map(str::to_owned);
+    let peer = words.next().map(host).filter(|host| side == TransferSide::Donor && !host.is_empty()).map(str::to_owned);
     Some(Copying { side, method, seconds, peer, bytes })
 }
 
@@ -299,9 +299,9 @@ fn space(text: &str) -> Result<Space, String> {
 }
 
 /// `PID STATE`, then one line `listen HEXPORT` for each listening socket. Empty if no server runs.
-fn process(text: &str) -> Result<Process, String> {
+fn process(text: &str) -> Result<ServerProcess, String> {
     let mut lines = text.lines().filter(|line| !line.is_empty() && *line != DIED);
-    let Some(first) = lines.next() else { return Ok(Process::None) };
+    let Some(first) = lines.next() else { return Ok(ServerProcess::None) };
     let problem = || format!("the state of the server process is unreadable: {first}");
     let (pid, state) = first.split_once(' ').ok_or_else(problem)?;
     let mut listening: Vec<u16> = lines
@@ -310,7 +310,11 @@ fn process(text: &str) -> Result<Process, String> {
         .collect::<Result<_, _>>()?;
     listening.sort_unstable();
     listening.dedup();
-    Ok(Process::Running { pid: pid.parse().map_err(|_| problem())?, state: state.chars().next().ok_or_else(problem)?, listening })
+    Ok(ServerProcess::Running {
+        pid: pid.parse().map_err(|_| problem())?,
+        state: state.chars().next().ok_or_else(problem)?,
+        listening,
+    })
 }
 
 /// The result sets of the client, or why there are none.

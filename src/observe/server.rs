@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::api::sql::Row;
-use crate::model::folders::Contents;
+use crate::model::folders::FolderContents;
 use crate::model::replica::Channel;
 use crate::model::server::{Access, Binlog, Connections, Galera, Gtids, ReplicaHost, SemiSync, Server};
 use crate::model::wsrep;
@@ -160,17 +160,17 @@ fn access(variables: &Answers) -> Result<Access, String> {
 }
 
 /// Servers without InnoDB have none of its variables, and servers without binary logs name no directory for them.
-fn folders(variables: &Answers) -> BTreeMap<Contents, String> {
+fn folders(variables: &Answers) -> BTreeMap<FolderContents, String> {
     let named = [
-        (Contents::Data, "datadir"),
-        (Contents::SystemTablespace, "innodb_data_home_dir"),
-        (Contents::RedoLog, "innodb_log_group_home_dir"),
-        (Contents::UndoLogs, "innodb_undo_directory"),
-        (Contents::AriaLogs, "aria_log_dir_path"),
+        (FolderContents::Data, "datadir"),
+        (FolderContents::SystemTablespace, "innodb_data_home_dir"),
+        (FolderContents::RedoLog, "innodb_log_group_home_dir"),
+        (FolderContents::UndoLogs, "innodb_undo_directory"),
+        (FolderContents::AriaLogs, "aria_log_dir_path"),
     ];
     let folder = |(contents, name)| Some((contents, variables.optional(name)?.to_owned()));
     let logs = variables.optional("log_bin_basename").and_then(|path| path.rsplit_once('/')).map(|(folder, _)| folder);
-    let logs = logs.map(|folder| (Contents::BinaryLogs, folder.to_owned()));
+    let logs = logs.map(|folder| (FolderContents::BinaryLogs, folder.to_owned()));
     named.into_iter().filter_map(folder).chain(logs).filter(|(_, path)| !path.is_empty()).collect()
 }
 
@@ -198,7 +198,7 @@ fn galera(variables: &Answers, status: &Answers, sets: &BTreeMap<String, Vec<Row
         return Ok(None);
     }
     Ok(Some(Galera {
-        status: wsrep::Status::from_variables(&status.0)?,
+        status: wsrep::WsrepStatus::from_variables(&status.0)?,
         view: sets.get("view").map_or(Ok(Vec::new()), |rows| rows.iter().map(view_member).collect())?,
         cluster_name: variables.text("wsrep_cluster_name")?.to_owned(),
         node_name: variables.text("wsrep_node_name")?.to_owned(),

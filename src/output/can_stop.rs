@@ -7,7 +7,7 @@ use super::Screen;
 use super::status::{Role, Status};
 use super::style::Label;
 use super::styled::{Column, Span, Styled};
-use crate::decide::can_stop::{Answer, Decision, Reason, Weight};
+use crate::decide::can_stop::{Answer, StopDecision, StopReason, Weight};
 use crate::failure::Exit;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -71,8 +71,8 @@ pub struct CanStopReason {
     pub text: String,
 }
 
-impl From<&Reason> for CanStopReason {
-    fn from(reason: &Reason) -> Self {
+impl From<&StopReason> for CanStopReason {
+    fn from(reason: &StopReason) -> Self {
         Self { weight: reason.weight, text: reason.text.clone() }
     }
 }
@@ -80,8 +80,8 @@ impl From<&Reason> for CanStopReason {
 impl CanStopCluster {
     /// `status` is the document of the last check.
     #[must_use]
-    pub fn new(checks: &[&Snapshot], status: &Status, decision: &Decision) -> Self {
-        let pod = |(ordinal, reasons): (&Ordinal, &Vec<Reason>)| {
+    pub fn new(checks: &[&Snapshot], status: &Status, decision: &StopDecision) -> Self {
+        let pod = |(ordinal, reasons): (&Ordinal, &Vec<StopReason>)| {
             let known = status.pods.iter().find(|pod| pod.ordinal == ordinal.0);
             CanStopPod {
                 name: ordinal.pod(&status.name),

@@ -2,7 +2,7 @@
 
 mod grammar;
 
-use crate::cli::global::Connection;
+use crate::cli::global::ConnectionArgs;
 use crate::decide::finding::NextCommand;
 use crate::model::secret_key::SecretKey;
 
@@ -19,8 +19,8 @@ impl OwnFlags {
     /// `password_from` is the name of a Secret, no secret. `everywhere`: the command reads all namespaces, so each printed command must
     /// name one.
     #[must_use]
-    pub fn new(connection: &Connection, password_from: Option<&SecretKey>, everywhere: bool) -> Self {
-        let Connection {
+    pub fn new(connection: &ConnectionArgs, password_from: Option<&SecretKey>, everywhere: bool) -> Self {
+        let ConnectionArgs {
             kubeconfig,
             context,
             cluster,
@@ -113,12 +113,12 @@ mod tests {
 
     #[test]
     fn the_users_flags_are_given_again_and_the_token_is_not() {
-        let connection = Connection {
+        let connection = ConnectionArgs {
             namespace: Some("shop".to_owned()),
             context: Some("prod eu".to_owned()),
             kubeconfig: Some("/etc/it's".into()),
             token: Some("secret".to_owned()),
-            ..Connection::default()
+            ..ConnectionArgs::default()
         };
         let secret = "secret/db-root:password".parse().unwrap();
         let flags = OwnFlags::new(&connection, Some(&secret), false);
@@ -136,14 +136,14 @@ mod tests {
 
     #[test]
     fn flags_go_before_the_words_of_another_program() {
-        let flags = OwnFlags::new(&Connection { context: Some("c".to_owned()), ..Connection::default() }, None, true);
+        let flags = OwnFlags::new(&ConnectionArgs { context: Some("c".to_owned()), ..ConnectionArgs::default() }, None, true);
         let exec = ["exec", "db-0", "--", "df", "-h"].map(str::to_owned).to_vec();
         assert_eq!(flags.line(&NextCommand::Kubectl(exec), "shop"), "kubectl exec db-0 -n shop --context c -- df -h");
     }
 
     #[test]
     fn without_flags_nothing_is_added() {
-        let flags = OwnFlags::new(&Connection::default(), None, false);
+        let flags = OwnFlags::new(&ConnectionArgs::default(), None, false);
         assert_eq!(flags.line(&plugin(&["status", "db"]), "shop"), "kubectl mariadb status db");
         assert_eq!(flags.line(&plugin(&["sql", "-e", ""]), "shop"), "kubectl mariadb sql -e ''");
     }

@@ -3,7 +3,7 @@
 
 use std::io::Write;
 
-use crate::cli::complete::Candidate;
+use crate::cli::complete::Suggestion;
 use crate::failure::Exit;
 
 /// What the shell offers if there is no completion. Numbers are those of cobra's `ShellCompDirective`.
@@ -16,14 +16,14 @@ pub enum Otherwise {
 /// The words that fit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Completions {
-    candidates: Vec<Candidate>,
+    candidates: Vec<Suggestion>,
     otherwise: Otherwise,
 }
 
 impl Completions {
     /// Those that begin with what is typed already.
     #[must_use]
-    pub fn new(mut candidates: Vec<Candidate>, begun: &str, otherwise: Otherwise) -> Self {
+    pub fn new(mut candidates: Vec<Suggestion>, begun: &str, otherwise: Otherwise) -> Self {
         candidates.retain(|candidate| candidate.word.starts_with(begun));
         Self { candidates, otherwise }
     }
@@ -36,7 +36,7 @@ impl Completions {
 
     fn text(&self) -> String {
         let mut text = String::new();
-        for Candidate { word, meaning } in &self.candidates {
+        for Suggestion { word, meaning } in &self.candidates {
             text.push_str(word);
             if !meaning.is_empty() {
                 text.push('\t');
@@ -55,7 +55,8 @@ mod tests {
 
     #[test]
     fn words_that_fit_are_lines_and_the_last_says_what_else() {
-        let candidates = vec![Candidate::new("status", "what\tis\ntrue"), Candidate::new("sql", ""), Candidate::new("wait", "")];
+        let candidates =
+            vec![Suggestion::new("status", "what\tis\ntrue"), Suggestion::new("sql", ""), Suggestion::new("wait", "")];
         let answer = Completions::new(candidates, "s", Otherwise::Nothing);
         assert_eq!(answer.text(), "status\twhat is true\nsql\n:4\n");
         assert_eq!(Completions::new(Vec::new(), "", Otherwise::Files).text(), ":0\n");

@@ -31,7 +31,7 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use crate::api::log::Log;
-use crate::cli::Stop;
+use crate::cli::EarlyExit;
 use crate::cli::global::{Colour, Format, Output};
 use crate::failure::{Exit, Failure, Kind};
 use crate::process::{Clock, Process, Terminal};
@@ -57,7 +57,7 @@ pub trait Screen: Serialize {
 }
 
 /// Ends a run whose command line asks for help or is wrong.
-pub fn stop(process: &mut Process, stop: &Stop) -> Exit {
+pub fn stop(process: &mut Process, stop: &EarlyExit) -> Exit {
     let (stream, terminal, exit) = if stop.is_mistake() {
         (&mut process.stderr, process.terminal.stderr_is, Exit::Usage)
     } else {

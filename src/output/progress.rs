@@ -12,18 +12,18 @@ const PATIENCE: Duration = Duration::from_millis(500);
 
 /// Does the work, and shows `message` if that takes longer.
 pub async fn during<T>(terminal: Terminal, message: &'static str, work: impl Future<Output = T>) -> T {
-    Waiting::new(terminal, message).during(work).await
+    WaitIndicator::new(terminal, message).during(work).await
 }
 
 /// A line that shows what the command waits for; hidden while a question is on the screen.
-pub struct Waiting {
+pub struct WaitIndicator {
     terminal: Terminal,
     message: &'static str,
     aside: Cell<bool>,
-    line: RefCell<Option<Line>>,
+    line: RefCell<Option<SpinnerLine>>,
 }
 
-impl Waiting {
+impl WaitIndicator {
     #[must_use]
     pub const fn new(terminal: Terminal, message: &'static str) -> Self {
         Self { terminal, message, aside: Cell::new(false), line: RefCell::new(None) }
@@ -37,7 +37,7 @@ impl Waiting {
             loop {
                 tokio::time::sleep(PATIENCE).await;
                 if !self.aside.get() && self.line.borrow().is_none() {
-                    *self.line.borrow_mut() = Some(Line::start(self.message));
+                    *self.line.borrow_mut() = Some(SpinnerLine::start(self.message));
                 }
             }
         };
@@ -62,9 +62,9 @@ impl Waiting {
 }
 
 /// A spinner with the elapsed time; removed when it is dropped.
-struct Line(ProgressBar);
+struct SpinnerLine(ProgressBar);
 
-impl Line {
+impl SpinnerLine {
     fn start(message: &'static str) -> Self {
         // Draws to stderr.
         let bar = ProgressBar::new_spinner().with_message(message);
@@ -76,7 +76,7 @@ impl Line {
     }
 }
 
-impl Drop for Line {
+impl Drop for SpinnerLine {
     fn drop(&mut self) {
         self.0.finish_and_clear();
     }

@@ -42,9 +42,9 @@ pub enum Confirmation {
 }
 
 /// Asks questions that are answered with yes or no.
-pub struct Asker(Source);
+pub struct Asker(AnswerSource);
 
-enum Source {
+enum AnswerSource {
     /// The terminal of this process.
     Terminal,
     /// One line for each answer.
@@ -58,27 +58,27 @@ impl Asker {
     pub fn new(process: &mut Process) -> Self {
         let terminal = process.terminal;
         Self(match std::mem::replace(&mut process.stdin, Box::new(io::empty())) {
-            _ if !(terminal.stdin_is && terminal.stderr_is) => Source::Absent,
-            _ if terminal.own => Source::Terminal,
-            stdin => Source::Lines(stdin),
+            _ if !(terminal.stdin_is && terminal.stderr_is) => AnswerSource::Absent,
+            _ if terminal.own => AnswerSource::Terminal,
+            stdin => AnswerSource::Lines(stdin),
         })
     }
 
     /// Whether there is a terminal to ask at.
     #[must_use]
     pub const fn can_ask(&self) -> bool {
-        !matches!(self.0, Source::Absent)
+        !matches!(self.0, AnswerSource::Absent)
     }
 
     /// Asks for yes or no.
     pub async fn confirm(&mut self, question: &str, printer: &mut Printer) -> Confirmation {
         let is_yes = match self.0 {
-            Source::Absent => return Confirmation::NoTerminal,
-            Source::Lines(_) => {
+            AnswerSource::Absent => return Confirmation::NoTerminal,
+            AnswerSource::Lines(_) => {
                 printer.ask(&format!("{question} [y/N] "));
                 self.line().await.map(|line| ["y", "yes"].contains(&line.trim().to_ascii_lowercase().as_str()))
             }
-            Source::Terminal => {
+            AnswerSource::Terminal => {
                 let question = question.to_owned();
                 let asks = |question| Confirm::new().with_prompt(question).default(false).wait_for_newline(true);
                 at_terminal(move || asks(question).interact_on(&Term::stderr())).await
@@ -91,12 +91,12 @@ impl Asker {
     pub async fn confirm_loss(&mut self, question: &str, name: &str, printer: &mut Printer) -> Confirmation {
         let question = format!("{question} Type {name} to confirm");
         let typed = match self.0 {
-            Source::Absent => return Confirmation::NoTerminal,
-            Source::Lines(_) => {
+            AnswerSource::Absent => return Confirmation::NoTerminal,
+            AnswerSource::Lines(_) => {
                 printer.ask(&format!("{question}: "));
                 self.line().await
             }
-            Source::Terminal => {
+            AnswerSource::Terminal => {
                 at_terminal(move || Input::<String>::new().with_prompt(question).allow_empty(true).interact_on(&Term::stderr()))
                     .await
             }
@@ -106,7 +106,7 @@ impl Asker {
 
     /// Reads a line in a separate thread: Ctrl-C must still work.
     async fn line(&mut self) -> Option<String> {
-        let Source::Lines(stdin) = std::mem::replace(&mut self.0, Source::Absent) else { return None };
+        let AnswerSource::Lines(stdin) = std::mem::replace(&mut self.0, AnswerSource::Absent) else { return None };
         let (tell, told) = oneshot::channel();
         std::thread::spawn(move || {
             // One byte at a time: what is behind the line belongs to the next question.
@@ -117,7 +117,7 @@ impl Asker {
             let _ = tell.send((read.map(|_| line), reader.into_inner()));
         });
         let (line, stdin) = told.await.ok()?;
-        self.0 = Source::Lines(stdin);
+        self.0 = AnswerSource::Lines(stdin);
         line.ok()
     }
 }
@@ -125,7 +125,7 @@ impl Asker {
 /// The result of a question that reads single keys. `None`: the terminal is closed.
 async fn at_terminal<T: Send + 'static>(ask: impl FnOnce() -> dialoguer::Result<T> + Send + 'static) -> Option<T> {
     // If the program ends before the answer, the thread cannot clean up.
-    let _as_it_was = keys::Restored::at_end();
+    let _as_it_was = keys::TerminalGuard::at_end();
     let (tell, told) = oneshot::channel();
     std::thread::spawn(move || tell.send(ask()));
     match told.await {

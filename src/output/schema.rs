@@ -8,8 +8,8 @@ use super::backup::{BackupList, RanBackup, StoredBackup};
 use super::can_stop::CanStop;
 use super::errant::SavedTransactions;
 use super::explain::{Explanation, ExplanationList};
-use super::grastate::Grastate;
-use super::operation::{Ended, Journal, JournalList, Planned, Progress, Refused};
+use super::grastate::GrastateScreen;
+use super::operation::{Ended, JournalList, JournalStatus, Planned, Progress, Refused};
 use super::sql::document::{self, SqlResult, SqlRow};
 use super::sql::side::SqlComparison;
 use super::status::{Status, StatusList};
@@ -40,11 +40,11 @@ fn all() -> [(&'static str, Value); 25] {
         (Explanation::KIND, schema::<Explanation>(Explanation::KIND)),
         (ExplanationList::KIND, schema::<ExplanationList>(ExplanationList::KIND)),
         (Failed::KIND, schema::<Failed>(Failed::KIND)),
-        (Grastate::KIND, schema::<Grastate>(Grastate::KIND)),
+        (GrastateScreen::KIND, schema::<GrastateScreen>(GrastateScreen::KIND)),
         (SqlComparison::KIND, schema::<SqlComparison>(SqlComparison::KIND)),
         (document::KIND, schema::<SqlResult>(document::KIND)),
         (document::ROW_KIND, schema::<SqlRow>(document::ROW_KIND)),
-        (Journal::KIND, schema::<Journal>(Journal::KIND)),
+        (JournalStatus::KIND, schema::<JournalStatus>(JournalStatus::KIND)),
         (JournalList::KIND, schema::<JournalList>(JournalList::KIND)),
         (Ended::KIND, schema::<Ended>(Ended::KIND)),
         (Planned::KIND, schema::<Planned>(Planned::KIND)),

@@ -32,7 +32,7 @@ pub struct Versions {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kubernetes_version_unknown: Option<Unknown>,
     #[cfg_attr(test, schemars(default))]
-    pub operators: Option<Vec<OperatorVersion>>,
+    pub operators: Option<Vec<InstalledOperator>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operators_unknown: Option<Unknown>,
     #[cfg_attr(test, schemars(default))]
@@ -48,7 +48,8 @@ pub struct Versions {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct OperatorVersion {
+#[cfg_attr(test, schemars(rename = "OperatorVersion"))]
+pub struct InstalledOperator {
     pub namespace: String,
     pub name: String,
     /// The version. `null`: the tag of its image contains none.
@@ -126,7 +127,7 @@ impl Versions {
         let mut notes: Vec<Note> = operators.known().into_iter().flatten().flat_map(versions::of_operator).collect();
         notes.extend(clusters.known().into_iter().flatten().flat_map(|cluster| cluster.notes.clone()));
         let (kubernetes_version, kubernetes_version_unknown) = split(kubernetes, Clone::clone);
-        let (operators, operators_unknown) = split(operators, |found| found.iter().map(OperatorVersion::from).collect());
+        let (operators, operators_unknown) = split(operators, |found| found.iter().map(InstalledOperator::from).collect());
         let (clusters, clusters_unknown) = match clusters {
             Fact::Known(clusters) => (Some(clusters), None),
             Fact::Unknown(why) => (None, Some(Unknown::from(&why))),
@@ -185,7 +186,7 @@ impl Versions {
     }
 }
 
-impl From<&OperatorDeployment> for OperatorVersion {
+impl From<&OperatorDeployment> for InstalledOperator {
     fn from(operator: &OperatorDeployment) -> Self {
         Self {
             namespace: operator.namespace.clone(),

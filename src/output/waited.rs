@@ -48,7 +48,7 @@ impl Waited {
 }
 
 /// Prints what is missing on stderr when that changes, but not more often than it can be read.
-pub struct Said {
+pub struct WaitReporter {
     wishes: String,
     last: Option<(String, Instant)>,
 }
@@ -56,7 +56,7 @@ pub struct Said {
 /// Numbers change all the time: a sentence that differs in them alone waits so long.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-impl Said {
+impl WaitReporter {
     #[must_use]
     pub fn new(wishes: &[Wish]) -> Self {
         let wishes: Vec<String> = wishes.iter().map(ToString::to_string).collect();

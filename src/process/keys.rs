@@ -57,12 +57,12 @@ impl Keys {
 }
 
 /// Gives the terminal back as it is now, with its cursor, when it is dropped.
-pub struct Restored {
+pub struct TerminalGuard {
     #[cfg(unix)]
     mode: Option<mode::Changed>,
 }
 
-impl Restored {
+impl TerminalGuard {
     #[must_use]
     pub fn at_end() -> Self {
         Self {
@@ -72,7 +72,7 @@ impl Restored {
     }
 }
 
-impl Drop for Restored {
+impl Drop for TerminalGuard {
     fn drop(&mut self) {
         #[cfg(unix)]
         self.mode.take();

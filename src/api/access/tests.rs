@@ -3,7 +3,7 @@ use serde_json::json;
 use super::*;
 
 /// Resolves with this kubeconfig and these flags, outside of any pod.
-fn resolved(kubeconfig: &serde_json::Value, flags: ConnectionFlags) -> Result<Access, Failure> {
+fn resolved(kubeconfig: &serde_json::Value, flags: ConnectionFlags) -> Result<KubeconfigAccess, Failure> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("config");
     std::fs::write(&path, kubeconfig.to_string()).unwrap();

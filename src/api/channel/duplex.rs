@@ -8,20 +8,20 @@ use std::time::Duration;
 use futures::{SinkExt as _, StreamExt as _};
 use tokio_tungstenite::tungstenite::{Bytes, Message};
 
-use super::{Arrival, CLOSE, Channel, STDIN, stdin, understood};
+use super::{Arrival, CLOSE, ExecChannel, STDIN, stdin, understood};
 
 /// Load balancers close idle connections, many after a minute.
 const PING: Duration = Duration::from_secs(20);
 
 /// Input waits here until the connection accepts it, so that neither side blocks the other.
 pub(in crate::api) struct Duplex {
-    channel: Channel,
+    channel: ExecChannel,
     outbox: VecDeque<Message>,
     unflushed: bool,
 }
 
 impl Duplex {
-    pub(in crate::api) fn new(channel: Channel) -> Self {
+    pub(in crate::api) fn new(channel: ExecChannel) -> Self {
         Self { channel, outbox: VecDeque::new(), unflushed: false }
     }
 

@@ -2,20 +2,20 @@
 //!
 //! Containers with the tools of MariaDB share image, variables, socket and volumes with the server.
 
-use super::{Container, is_datadir};
+use super::{LayoutContainer, is_datadir};
 
 /// A container is a server if its program or image is one, or if it has the usual port and a data directory.
 const ENOUGH: u32 = 3;
 
 /// The container of a template that runs the server. `None`: there is none.
-pub(super) fn server(containers: &[Container]) -> Option<&Container> {
+pub(super) fn server(containers: &[LayoutContainer]) -> Option<&LayoutContainer> {
     let scored = containers.iter().map(|container| (score(container), container)).filter(|(score, _)| *score >= ENOUGH);
     // `min_by_key` keeps the first of equals.
     scored.min_by_key(|(score, _)| std::cmp::Reverse(*score)).map(|(_, container)| container)
 }
 
 /// Whether a container forwards SQL clients to the server in the same pod.
-pub(super) fn has_proxy(containers: &[Container]) -> bool {
+pub(super) fn has_proxy(containers: &[LayoutContainer]) -> bool {
     let proxies = ["maxscale", "proxysql", "haproxy", "envoy"];
     containers.iter().any(|container| proxies.iter().any(|proxy| image_name(&container.image).contains(proxy)))
 }
@@ -33,7 +33,7 @@ enum Program {
 }
 
 /// How likely it is that the container is the server.
-fn score(container: &Container) -> u32 {
+fn score(container: &LayoutContainer) -> u32 {
     let image = image_name(&container.image);
     let is_beside = |name: &str| BESIDE.iter().any(|word| name.contains(word));
     if is_beside(image) {
@@ -85,7 +85,7 @@ fn image_name(image: &str) -> &str {
     base(path).split(':').next().unwrap_or(path)
 }
 
-fn program(container: &Container) -> Program {
+fn program(container: &LayoutContainer) -> Program {
     let (command, args) = (&container.command, &container.args);
     if command.is_empty() && args.first().is_none_or(|first| first.starts_with('-')) {
         return Program::Default;
@@ -157,7 +157,7 @@ mod tests {
 
     /// The name of the server's container.
     fn found(containers: Value) -> Option<String> {
-        let containers: Vec<Container> = serde_json::from_value(containers).unwrap();
+        let containers: Vec<LayoutContainer> = serde_json::from_value(containers).unwrap();
         server(&containers).map(|container| container.name.clone())
     }
 
@@ -211,7 +211,8 @@ mod tests {
             (&["sh", "-c", "ps | grep mysqld; ls /run/mysqld"], Program::Other),
             (&["tail", "-f", "/var/log/mysqld"], Program::Other),
         ] {
-            let container = Container { command: words.iter().map(|word| (*word).to_owned()).collect(), ..Container::default() };
+            let container =
+                LayoutContainer { command: words.iter().map(|word| (*word).to_owned()).collect(), ..LayoutContainer::default() };
             assert_eq!(super::program(&container), program, "{words:?}");
         }
     }

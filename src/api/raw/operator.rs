@@ -43,11 +43,11 @@ impl MariaDb {
 fn read_spec(spec: &Value) -> model::OperatorSpec {
     let is_on = |mode: &str| switch(spec, &format!("/{mode}/enabled")) == Some(true);
     let (mode, block) = if is_on("galera") {
-        (model::Mode::Galera, "/galera")
+        (model::ClusterMode::Galera, "/galera")
     } else if is_on("replication") {
-        (model::Mode::Replication, "/replication")
+        (model::ClusterMode::Replication, "/replication")
     } else {
-        (model::Mode::Standalone, "/none")
+        (model::ClusterMode::Standalone, "/none")
     };
     let block = spec.pointer(block).unwrap_or(&Value::Null);
     // Up to v0.0.25 an object with repository and tag.
@@ -83,9 +83,9 @@ fn read_maintenance(mode: &Value) -> Option<model::Maintenance> {
     })
 }
 
-fn read_status(status: &Value) -> model::OperatorStatus {
+fn read_status(status: &Value) -> model::MariaDbStatus {
     let roles = status.pointer("/replication/roles").or_else(|| status.pointer("/replicationStatus"));
-    model::OperatorStatus {
+    model::MariaDbStatus {
         conditions: conditions(status),
         current_primary: text(status, "/currentPrimary"),
         current_primary_index: number(status, "/currentPrimaryPodIndex").map(Ordinal),
@@ -146,13 +146,13 @@ pub(in crate::api) struct Backup {
 
 impl Backup {
     /// The backup, and the name of its `MariaDB` object. `None`: it names none, or one in another namespace.
-    pub(in crate::api) fn into_model(self, kind: model::BackupKind) -> Option<(String, (String, model::Backup))> {
+    pub(in crate::api) fn into_model(self, kind: model::BackupKind) -> Option<(String, (String, model::OperatorBackup))> {
         let Self { metadata, spec, status } = self;
         let cluster = text(&spec, "/mariaDbRef/name")?;
         if text(&spec, "/mariaDbRef/namespace").is_some_and(|namespace| namespace != metadata.namespace) {
             return None;
         }
-        let backup = model::Backup {
+        let backup = model::OperatorBackup {
             kind,
             name: metadata.name,
             uid: metadata.uid,

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 use crate::api::channel::duplex::Duplex;
-use crate::api::channel::{Arrival, Channel, ChannelEnd, why_from_words};
+use crate::api::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
 use crate::api::{Api, PodRef, script};
 use crate::model::fact::{Obstacle, Why};
 use crate::model::sql::Quoting;
 use crate::model::sql::split::{CLIENT_DELIMITER, for_client};
 
 use super::obstacle;
-use super::xml::{Item, Reader, Value};
+use super::xml::{Value, XmlItem, XmlReader};
 
 /// The name of the first column of the program's own query.
 const MARK: &str = "@@kubectl-mariadb@@";
@@ -64,7 +64,7 @@ pub struct Done {
     pub rows_affected: Option<u64>,
     pub warnings: Vec<Warning>,
     pub error: Option<Warning>,
-    pub now: Standing,
+    pub now: SessionStatus,
 }
 
 /// A row of `SHOW WARNINGS`.
@@ -78,7 +78,7 @@ pub struct Warning {
 
 /// The status of a session between two statements.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct SessionStatus {
     pub quoting: Quoting,
     pub database: Option<String>,
     pub connection: u64,
@@ -89,9 +89,9 @@ pub struct Standing {
 /// An open session. Dropping it closes its connection to the server as soon as no statement runs.
 pub struct Session {
     duplex: Duplex,
-    reader: Reader,
+    reader: XmlReader,
     stderr: Vec<u8>,
-    state: State,
+    state: ResultState,
     warned: bool,
     /// The end of a statement was not read yet.
     running: bool,
@@ -102,7 +102,7 @@ pub struct Session {
 
 /// Which statement the current result set belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+enum ResultState {
     Statement,
     Question,
     Warnings,
@@ -113,15 +113,21 @@ impl Session {
     ///
     /// # Errors
     /// The exec is refused, the login fails, or there is no response within `limit`.
-    pub async fn open(api: &Api, pod: &PodRef, login: &Login, read_only: bool, limit: Duration) -> Result<(Self, Standing), Why> {
+    pub async fn open(
+        api: &Api,
+        pod: &PodRef,
+        login: &Login,
+        read_only: bool,
+        limit: Duration,
+    ) -> Result<(Self, SessionStatus), Why> {
         api.fresh_credential().await;
         let opening = async {
-            let channel = Channel::open(api, pod, &script::LOADER).await.map_err(|refused| refused.why)?;
+            let channel = ExecChannel::open(api, pod, &script::LOADER).await.map_err(|refused| refused.why)?;
             let mut session = Self {
                 duplex: Duplex::new(channel),
-                reader: Reader::default(),
+                reader: XmlReader::default(),
                 stderr: Vec::new(),
-                state: State::Statement,
+                state: ResultState::Statement,
                 warned: false,
                 running: false,
                 done: None,
@@ -194,38 +200,38 @@ impl Session {
         loop {
             let Some(item) = self.reader.take() else { return Ok(None) };
             match (self.state, item) {
-                (State::Statement, Item::Columns(columns)) if columns.first().is_some_and(|name| name == MARK) => {
-                    self.state = State::Question;
+                (ResultState::Statement, XmlItem::Columns(columns)) if columns.first().is_some_and(|name| name == MARK) => {
+                    self.state = ResultState::Question;
                 }
-                (State::Statement, Item::Columns(columns)) => return Ok(Some(StatementOutput::Columns(columns))),
-                (State::Statement, Item::Row(row)) => return Ok(Some(StatementOutput::Row(row))),
-                (State::Statement, Item::EndOfSet) => return Ok(Some(StatementOutput::EndOfSet)),
-                (State::Question, Item::Row(row)) => self.done = Some(answer(&row)?),
-                (State::Question, Item::EndOfSet) => {
+                (ResultState::Statement, XmlItem::Columns(columns)) => return Ok(Some(StatementOutput::Columns(columns))),
+                (ResultState::Statement, XmlItem::Row(row)) => return Ok(Some(StatementOutput::Row(row))),
+                (ResultState::Statement, XmlItem::EndOfSet) => return Ok(Some(StatementOutput::EndOfSet)),
+                (ResultState::Question, XmlItem::Row(row)) => self.done = Some(answer(&row)?),
+                (ResultState::Question, XmlItem::EndOfSet) => {
                     let warned = self.done.as_ref().is_some_and(|done| done.error.is_some() || !done.warnings.is_empty());
                     if !warned {
                         return self.over().map(Some);
                     }
                     self.warned = true;
-                    self.state = State::Warnings;
+                    self.state = ResultState::Warnings;
                     self.send("SHOW WARNINGS");
                     if let Some(done) = &mut self.done {
                         done.warnings.clear();
                     }
                 }
-                (State::Warnings, Item::Row(row)) => {
+                (ResultState::Warnings, XmlItem::Row(row)) => {
                     if let Some(done) = &mut self.done {
                         take_warning(done, warning(row));
                     }
                 }
-                (State::Warnings, Item::EndOfSet) => return self.over().map(Some),
-                (State::Question | State::Warnings, Item::Columns(_)) => {}
+                (ResultState::Warnings, XmlItem::EndOfSet) => return self.over().map(Some),
+                (ResultState::Question | ResultState::Warnings, XmlItem::Columns(_)) => {}
             }
         }
     }
 
     fn over(&mut self) -> Result<StatementOutput, Why> {
-        self.state = State::Statement;
+        self.state = ResultState::Statement;
         self.running = false;
         self.stderr.clear();
         self.done.take().map(StatementOutput::Done).ok_or_else(|| strange(&[]))
@@ -330,7 +336,7 @@ fn answer(row: &[Value]) -> Result<Done, Why> {
         rows_affected: text(0)?.parse().ok(),
         warnings: if warned { vec![Warning::default()] } else { Vec::new() },
         error: failed.then(Warning::default),
-        now: Standing {
+        now: SessionStatus {
             quoting: Quoting::of(text(3)?),
             database: row.get(4).cloned().flatten(),
             connection: number(5)?,

@@ -8,7 +8,7 @@ pub type Value = Option<String>;
 
 /// A part of the output.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Item {
+pub enum XmlItem {
     /// The column names of a result set, before its first row. The output contains none for a result set without rows.
     Columns(Vec<String>),
     Row(Vec<Value>),
@@ -17,7 +17,7 @@ pub enum Item {
 
 /// Accepts the output in pieces of any size, and keeps at most one row.
 #[derive(Debug, Default)]
-pub struct Reader {
+pub struct XmlReader {
     bytes: Vec<u8>,
     /// The part of `bytes` that was parsed.
     at: usize,
@@ -27,10 +27,10 @@ pub struct Reader {
     row: Vec<Value>,
     columns_told: bool,
     in_field: bool,
-    ready: std::collections::VecDeque<Item>,
+    ready: std::collections::VecDeque<XmlItem>,
 }
 
-impl Reader {
+impl XmlReader {
     pub fn push(&mut self, bytes: &[u8]) {
         // Parsed bytes are removed when they are most of the buffer.
         if self.at > self.bytes.len() / 2 {
@@ -42,7 +42,7 @@ impl Reader {
     }
 
     /// The next item, if it has completely arrived.
-    pub fn take(&mut self) -> Option<Item> {
+    pub fn take(&mut self) -> Option<XmlItem> {
         while self.ready.is_empty() {
             self.step()?;
         }
@@ -87,14 +87,14 @@ impl Reader {
             "/row" => {
                 if !self.columns_told {
                     self.columns_told = true;
-                    self.ready.push_back(Item::Columns(std::mem::take(&mut self.columns)));
+                    self.ready.push_back(XmlItem::Columns(std::mem::take(&mut self.columns)));
                 }
-                self.ready.push_back(Item::Row(std::mem::take(&mut self.row)));
+                self.ready.push_back(XmlItem::Row(std::mem::take(&mut self.row)));
             }
             "/resultset" => {
                 self.columns_told = false;
                 self.columns.clear();
-                self.ready.push_back(Item::EndOfSet);
+                self.ready.push_back(XmlItem::EndOfSet);
             }
             // The beginning of a document, a result set or a row.
             _ => {}
@@ -127,8 +127,8 @@ mod tests {
 
     use super::*;
 
-    fn items(pieces: &[&[u8]]) -> Vec<Item> {
-        let mut reader = Reader::default();
+    fn items(pieces: &[&[u8]]) -> Vec<XmlItem> {
+        let mut reader = XmlReader::default();
         let mut items = Vec::new();
         for piece in pieces {
             reader.push(piece);
@@ -145,15 +145,15 @@ mod tests {
         <field name=\"\">x</field>\n  </row>\n</resultset>\n<?xml version=\"1.0\"?>\n\n\
         <resultset statement=\"select 1 from dual where 0\" xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\"></resultset>\n";
 
-    fn expected() -> Vec<Item> {
+    fn expected() -> Vec<XmlItem> {
         let some = |text: &str| Some(text.to_owned());
         let columns = ["a", "a", "1 < \"2\"", ""].map(str::to_owned).to_vec();
         vec![
-            Item::Columns(columns),
-            Item::Row(vec![None, some("NULL"), some("l\n\u{1}&lt; \u{e9}"), some("")]),
-            Item::Row(vec![some("2"), None, some(">&"), some("x")]),
-            Item::EndOfSet,
-            Item::EndOfSet,
+            XmlItem::Columns(columns),
+            XmlItem::Row(vec![None, some("NULL"), some("l\n\u{1}&lt; \u{e9}"), some("")]),
+            XmlItem::Row(vec![some("2"), None, some(">&"), some("x")]),
+            XmlItem::EndOfSet,
+            XmlItem::EndOfSet,
         ]
     }
 
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn memory_holds_one_row() {
-        let mut reader = Reader::default();
+        let mut reader = XmlReader::default();
         reader.push(b"<resultset>");
         for _ in 0..10_000 {
             reader.push(b"<row><field name=\"a\">0123456789</field></row>");

@@ -12,10 +12,10 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
-use super::{Key, State, Watcher, What, locked};
-use crate::api::Ask;
+use super::{Key, WatchSpec, WatchState, Watcher, locked};
+use crate::api::ApiRequest;
 use crate::api::backoff::{Backoff, random};
-use crate::api::objects::{PAGE, Page};
+use crate::api::objects::{ListPage, PAGE};
 use crate::api::trouble::Trouble;
 use crate::failure::Kind;
 use crate::model::fact::{Lost, Why};
@@ -33,7 +33,7 @@ const FORBIDDEN: Duration = Duration::from_secs(60);
 
 /// One line of a watch.
 #[derive(Deserialize)]
-struct Line {
+struct WatchLine {
     r#type: String,
     object: Value,
 }
@@ -46,13 +46,13 @@ enum WatchEnd {
     Expired,
 }
 
-pub struct Following<T> {
+pub struct WatchTask<T> {
     pub watcher: Watcher,
-    pub what: What<T>,
-    pub state: Arc<Mutex<State<T>>>,
+    pub what: WatchSpec<T>,
+    pub state: Arc<Mutex<WatchState<T>>>,
 }
 
-impl<T> Following<T> {
+impl<T> WatchTask<T> {
     pub async fn run(self) {
         let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
         let mut reached = self.watcher.reach.follow();
@@ -118,7 +118,7 @@ impl<T> Following<T> {
         let mut params = params.limit(PAGE);
         let mut objects = BTreeMap::new();
         loop {
-            let page: Page<Value> = self.watcher.api.page(&ask, &params).await?;
+            let page: ListPage<Value> = self.watcher.api.page(&ask, &params).await?;
             for object in page.items.unwrap_or_default() {
                 if let Some((key, object)) = self.read(object, &ask)? {
                     objects.insert(key, object);
@@ -181,9 +181,9 @@ impl<T> Following<T> {
     }
 
     /// One line of a watch. Some of them end it.
-    fn take(&self, line: &str, version: &mut String, ask: &Ask<'_>) -> Result<Option<WatchEnd>, Trouble> {
+    fn take(&self, line: &str, version: &mut String, ask: &ApiRequest<'_>) -> Result<Option<WatchEnd>, Trouble> {
         let unreadable = |problem| Trouble::unreadable(ask, &self.watcher.api.server, &problem);
-        let Line { r#type, object } = serde_json::from_str(line).map_err(unreadable)?;
+        let WatchLine { r#type, object } = serde_json::from_str(line).map_err(unreadable)?;
         if r#type == "ERROR" {
             let code = object["code"].as_u64().and_then(|code| u16::try_from(code).ok()).unwrap_or(500);
             let words = object["message"].as_str().unwrap_or_default();
@@ -215,14 +215,14 @@ impl<T> Following<T> {
         Ok(None)
     }
 
-    fn read(&self, object: Value, ask: &Ask<'_>) -> Result<Option<(Key, T)>, Trouble> {
+    fn read(&self, object: Value, ask: &ApiRequest<'_>) -> Result<Option<(Key, T)>, Trouble> {
         let key = key(&object);
         let read = (self.what.read)(object).map_err(|problem| Trouble::unreadable(ask, &self.watcher.api.server, &problem))?;
         Ok(read.map(|object| (key, object)))
     }
 
     /// The API server responded: clears all errors.
-    fn put(&self, change: impl FnOnce(&mut State<T>)) {
+    fn put(&self, change: impl FnOnce(&mut WatchState<T>)) {
         {
             let mut state = locked(&self.state);
             state.unknown = None;
@@ -257,9 +257,9 @@ impl<T> Following<T> {
         failures
     }
 
-    fn ask(&self, verb: &'static str) -> Ask<'_> {
-        let What { group, resource, namespace, .. } = &self.what;
-        Ask { verb, group, resource, namespace: namespace.as_deref(), name: None }
+    fn ask(&self, verb: &'static str) -> ApiRequest<'_> {
+        let WatchSpec { group, resource, namespace, .. } = &self.what;
+        ApiRequest { verb, group, resource, namespace: namespace.as_deref(), name: None }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Service, State
 use crate::model::operator::{ApiGroup, OperatorView};
 use crate::process::Clock;
 
-use self::following::Following;
+use self::following::WatchTask;
 use super::objects::{ByNamespace, OwnedPod, Pods, Scope, served};
 use super::reach::Reach;
 use super::{Api, raw};
@@ -37,11 +37,11 @@ pub struct Watcher {
 
 /// The current objects of one kind. Dropping it ends the watch.
 pub struct Followed<T> {
-    state: Arc<Mutex<State<T>>>,
+    state: Arc<Mutex<WatchState<T>>>,
     task: tokio::task::JoinHandle<()>,
 }
 
-struct State<T> {
+struct WatchState<T> {
     objects: BTreeMap<Key, T>,
     /// Why there are none: not listed yet, or a missing permission.
     unknown: Option<Why>,
@@ -99,17 +99,17 @@ impl<T: Clone> Followed<T> {
         self.state().lost.clone()
     }
 
-    fn state(&self) -> MutexGuard<'_, State<T>> {
+    fn state(&self) -> MutexGuard<'_, WatchState<T>> {
         locked(&self.state)
     }
 }
 
-fn locked<T>(state: &Mutex<State<T>>) -> MutexGuard<'_, State<T>> {
+fn locked<T>(state: &Mutex<WatchState<T>>) -> MutexGuard<'_, WatchState<T>> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Which objects, and how to parse one.
-struct What<T> {
+struct WatchSpec<T> {
     group: &'static str,
     resource: &'static str,
     namespace: Option<String>,
@@ -122,7 +122,7 @@ impl Watcher {
     /// The StatefulSets that run MariaDB: one by its name, or those that a label selector matches.
     #[must_use]
     pub fn stateful_sets(&self, scope: Scope<'_>, name: Option<&str>, labels: Option<&str>) -> Followed<StatefulSet> {
-        self.follow(What {
+        self.follow(WatchSpec {
             group: "/apis/apps/v1",
             resource: "statefulsets",
             namespace: scope.namespace().map(str::to_owned),
@@ -135,7 +135,7 @@ impl Watcher {
     #[must_use]
     pub fn pods(&self, scope: Scope<'_>, which: &Pods<'_>) -> Followed<OwnedPod> {
         let read = |object| Ok(from_value::<raw::Pod>(object)?.into_model().map(second));
-        self.follow(What { labels: Some(which.selector()), ..whole("/api/v1", "pods", scope, read) })
+        self.follow(WatchSpec { labels: Some(which.selector()), ..whole("/api/v1", "pods", scope, read) })
     }
 
     #[must_use]
@@ -163,7 +163,7 @@ impl Watcher {
     #[must_use]
     pub fn events(&self, scope: Scope<'_>) -> Followed<Event> {
         let read = |object| Ok(from_value::<raw::Event>(object)?.into_model().map(second));
-        self.follow(What { fields: Some(super::objects::telling()), ..whole("/api/v1", "events", scope, read) })
+        self.follow(WatchSpec { fields: Some(super::objects::telling()), ..whole("/api/v1", "events", scope, read) })
     }
 
     /// The `MariaDB` objects of one group of mariadb-operator.
@@ -186,13 +186,13 @@ impl Watcher {
     pub fn nodes(&self, name: Option<&str>) -> Followed<Node> {
         let read = |object| Ok(Some(from_value::<raw::Node>(object)?.into_model()));
         let fields = name.map(|name| format!("metadata.name={name}"));
-        self.follow(What { fields, ..whole("/api/v1", "nodes", Scope::AllNamespaces, read) })
+        self.follow(WatchSpec { fields, ..whole("/api/v1", "nodes", Scope::AllNamespaces, read) })
     }
 
-    fn follow<T: Send + 'static>(&self, what: What<T>) -> Followed<T> {
-        let state = State { objects: BTreeMap::new(), unknown: Some(Why::NotAsked), lost: None, failures: 0 };
+    fn follow<T: Send + 'static>(&self, what: WatchSpec<T>) -> Followed<T> {
+        let state = WatchState { objects: BTreeMap::new(), unknown: Some(Why::NotAsked), lost: None, failures: 0 };
         let state = Arc::new(Mutex::new(state));
-        let following = Following { watcher: self.clone(), what, state: Arc::clone(&state) };
+        let following = WatchTask { watcher: self.clone(), what, state: Arc::clone(&state) };
         Followed { state, task: tokio::spawn(following.run()) }
     }
 }
@@ -202,8 +202,8 @@ fn whole<T>(
     resource: &'static str,
     scope: Scope<'_>,
     read: fn(Value) -> Result<Option<T>, serde_json::Error>,
-) -> What<T> {
-    What { group, resource, namespace: scope.namespace().map(str::to_owned), labels: None, fields: None, read }
+) -> WatchSpec<T> {
+    WatchSpec { group, resource, namespace: scope.namespace().map(str::to_owned), labels: None, fields: None, read }
 }
 
 fn from_value<T: DeserializeOwned>(object: Value) -> Result<T, serde_json::Error> {

@@ -10,7 +10,7 @@ use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
 use crate::carry_out::seed::COPY;
 use crate::decide::dump::Awaited;
-use crate::decide::helper::{BACKUPS, CONTAINER, DRILL, Kind, listens_to, way_to};
+use crate::decide::helper::{BACKUPS, CONTAINER, DRILL, HelperKind, listens_to, way_to};
 use crate::model::backup::{Backup, Contents, Method};
 use crate::model::changes::Change;
 use crate::model::fact::Why;
@@ -124,6 +124,6 @@ impl Drill {
     }
 
     async fn run(&self, script: &str) -> Result<String, Why> {
-        in_pod::printed(&self.api, &self.pod, script, Kind::Drill.lifetime()).await
+        in_pod::printed(&self.api, &self.pod, script, HelperKind::Drill.lifetime()).await
     }
 }

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod::{Broken, run};
-use crate::decide::helper::Kind;
+use crate::decide::helper::HelperKind;
 use crate::model::fact::Why;
 
 /// If one side fails, the other one ends soon, and may know why.
@@ -21,7 +21,7 @@ pub(super) struct Side<'a> {
 
 impl Side<'_> {
     async fn run(&self, api: &Api) -> Result<String, Broken> {
-        let printed = run(api, self.pod, self.script.as_bytes(), Kind::Store.lifetime()).await?;
+        let printed = run(api, self.pod, self.script.as_bytes(), HelperKind::Store.lifetime()).await?;
         Ok(String::from_utf8_lossy(&printed).into_owned())
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::api::transfer::{receive, value};
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
-use crate::decide::helper::{BACKUPS, CONTAINER, Kind, listens_to, way_to};
+use crate::decide::helper::{BACKUPS, CONTAINER, HelperKind, listens_to, way_to};
 use crate::model::backup::{Backup, Stored, readable};
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
@@ -62,7 +62,7 @@ impl<'a> Store<'a> {
     /// There is no such backup, or it is damaged.
     pub async fn intact(&self, file: &str) -> Result<Backup, Why> {
         let backup = self.backup(file).await?;
-        let printed = self.run(&[("file", file)], "sum", Kind::Store.lifetime()).await?;
+        let printed = self.run(&[("file", file)], "sum", HelperKind::Store.lifetime()).await?;
         if value(&printed, "sha256") == Some(&backup.dump.sha256) {
             return Ok(backup);
         }

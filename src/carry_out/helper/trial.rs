@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::decide::helper::switch::reached;
-use crate::decide::helper::{Helper, Trial};
+use crate::decide::helper::{Helper, TrialResult};
 use crate::model::fact::{Fact, Why};
 
 use super::progress::{HelperProgress, has_failed, progress};
@@ -19,7 +19,7 @@ impl Helpers<'_> {
     ///
     /// # Errors
     /// The result is unknown.
-    pub async fn try_start(&self, helper: &Helper) -> Result<Trial, Why> {
+    pub async fn try_start(&self, helper: &Helper) -> Result<TrialResult, Why> {
         let made = self.make(helper).await?;
         let trial = self.watch_trial(&made).await;
         // It has no data.
@@ -27,7 +27,7 @@ impl Helpers<'_> {
         trial
     }
 
-    async fn watch_trial(&self, made: &Made) -> Result<Trial, Why> {
+    async fn watch_trial(&self, made: &Made) -> Result<TrialResult, Why> {
         let (began, mut ran) = (Instant::now(), None);
         loop {
             let pod = self.pod_of(made).await.map_err(unread)?;
@@ -35,10 +35,10 @@ impl Helpers<'_> {
             match (state, pod) {
                 // An init container may require something that only a member has.
                 (HelperProgress::Fails(why), Some(pod)) if pod.init_containers.iter().any(has_failed) => {
-                    return Ok(Trial::Unclear(why));
+                    return Ok(TrialResult::Unclear(why));
                 }
-                (HelperProgress::Fails(why), _) => return Ok(Trial::Missed(why)),
-                (HelperProgress::Waits(why), _) if began.elapsed() >= START_LIMIT => return Ok(Trial::Unclear(why)),
+                (HelperProgress::Fails(why), _) => return Ok(TrialResult::Missed(why)),
+                (HelperProgress::Waits(why), _) if began.elapsed() >= START_LIMIT => return Ok(TrialResult::Unclear(why)),
                 (HelperProgress::Waits(_), _) | (_, None) => {}
                 (state, Some(pod)) => {
                     let log = match self.log(pod).await {
@@ -47,13 +47,13 @@ impl Helpers<'_> {
                         Fact::Unknown(_) => String::new(),
                     };
                     if let Some(reached) = reached(&log) {
-                        return Ok(reached.map_or_else(Trial::Missed, |()| Trial::Reached));
+                        return Ok(reached.map_or_else(TrialResult::Missed, |()| TrialResult::Reached));
                     }
                     let since: &mut Instant = ran.get_or_insert_with(Instant::now);
                     let limit = if matches!(state, HelperProgress::Ended) { self.check } else { TRIAL_LIMIT };
                     if since.elapsed() > limit {
                         let said = log.lines().map(str::trim).rfind(|line| !line.is_empty());
-                        return Ok(Trial::Unclear(
+                        return Ok(TrialResult::Unclear(
                             said.map_or_else(|| "no output".to_owned(), |said| format!("last output: {said}")),
                         ));
                     }

@@ -34,7 +34,7 @@ use progress::{Conclusion, StepProgress, apart};
 use steps::{ATTEMPTS, begin, leave, unwritten};
 
 /// Progress of an operation.
-pub enum Event<'a> {
+pub enum OperationEvent<'a> {
     /// A step begins; with its number and how many there are in all.
     Begins {
         number: usize,
@@ -125,7 +125,7 @@ pub fn next(operation: &Operation, seen: &Snapshot) -> Result<Decision, Why> {
 
 impl Run<'_> {
     /// Carries out the operation in `held`, as far as possible.
-    pub async fn carry_out(&self, held: &mut Held<'_>, tell: &mut dyn FnMut(&Event<'_>)) -> OperationEnd {
+    pub async fn carry_out(&self, held: &mut Held<'_>, tell: &mut dyn FnMut(&OperationEvent<'_>)) -> OperationEnd {
         let mut progress = StepProgress::new();
         loop {
             match Box::pin(self.once(held, &mut progress, tell)).await {
@@ -141,7 +141,7 @@ impl Run<'_> {
         &self,
         held: &mut Held<'_>,
         progress: &mut StepProgress,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         if held.age() >= self.pace.beat {
             held.write(|_| {}).await.map_err(unwritten)?;
@@ -153,7 +153,7 @@ impl Run<'_> {
         let stop = self.interrupts.get() > 0 || operation.stop_asked;
         if stop && !progress.told {
             progress.told = true;
-            tell(&Event::WillStop);
+            tell(&OperationEvent::WillStop);
         }
         let by_positions = operation.goal.is_proven_by_positions(&seen);
         let apart = if by_positions || progress.joined { Duration::ZERO } else { apart(&seen, self.pace.settle) };
@@ -183,7 +183,7 @@ impl Run<'_> {
         operation: &Operation,
         seen: &Snapshot,
         plan: &Plan,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         let Some(step) = plan.steps.first() else { return Ok(()) };
         if !operation.aborting && !plan.is_within(&operation.plan) {
@@ -285,7 +285,7 @@ impl Run<'_> {
         progress: &mut StepProgress,
         seen: &Snapshot,
         why: &Why,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         let blind = *progress.blind.get_or_insert_with(Instant::now);
         self.wait(held, progress, seen, &why.to_string(), blind.elapsed() >= self.pace.patience, tell).await
@@ -298,7 +298,7 @@ impl Run<'_> {
         seen: &Snapshot,
         why: &str,
         too_long: bool,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         progress.disagrees();
         let starts = |operation: &Operation| {
@@ -307,7 +307,7 @@ impl Run<'_> {
         progress.joined = held.journal.current.as_ref().is_some_and(starts) && is_joining(seen);
         if progress.waiting_for != why {
             why.clone_into(&mut progress.waiting_for);
-            tell(&Event::Waits { why });
+            tell(&OperationEvent::Waits { why });
         }
         // The current step is completed also after a request to stop, so that the journal describes the state.
         if !too_long && !self.is_late() {

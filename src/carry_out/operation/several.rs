@@ -9,7 +9,7 @@ use crate::decide::operation::plan::Plan;
 use crate::model::snapshot::Snapshot;
 
 use super::progress::StepProgress;
-use super::{Event, OperationEnd, Run};
+use super::{OperationEnd, OperationEvent, Run};
 
 impl Run<'_> {
     /// Carries out the first `several` steps of the plan. If some fail, the first of them counts, and the next check finds the others.
@@ -20,7 +20,7 @@ impl Run<'_> {
         seen: &Snapshot,
         plan: &Plan,
         several: usize,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         if !self.open(held, progress, seen, (plan, several), tell).await? {
             return Ok(());

@@ -19,7 +19,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::progress::StepProgress;
-use super::{Event, OperationEnd, Run};
+use super::{OperationEnd, OperationEvent, Run};
 
 /// The maximum number of attempts for a step that fails. The cluster is checked before each of them.
 pub(super) const ATTEMPTS: u32 = 5;
@@ -34,7 +34,7 @@ impl Run<'_> {
         seen: &Snapshot,
         plan: &Plan,
         step: &Step,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         let at_once = moved_at_once(held, seen, plan, step);
         if !self.open(held, progress, seen, (plan, 1), tell).await? {
@@ -69,13 +69,13 @@ impl Run<'_> {
         progress: &mut StepProgress,
         seen: &Snapshot,
         (plan, count): (&Plan, usize),
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<bool, OperationEnd> {
         let steps = &plan.steps[..count];
         if progress.tries(&steps[0].id) {
             let total = held.journal.current.as_ref().map_or(0, |operation| operation.plan.steps.len()).max(plan.steps.len());
             for (number, step) in (total + 1 - plan.steps.len()..).zip(steps) {
-                tell(&Event::Begins { number, total, step });
+                tell(&OperationEvent::Begins { number, total, step });
             }
         }
         let at = seen.taken;
@@ -137,7 +137,7 @@ impl Run<'_> {
         progress: &mut StepProgress,
         step: &Step,
         denied: Denied,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         let why = Why::from(denied.clone()).to_string();
         // Whatever the error was, reading can be repeated without harm, and so can writing the same value.
@@ -157,7 +157,7 @@ impl Run<'_> {
             progress.attempts.1 = 0;
         }
         if again && progress.attempts.1 < ATTEMPTS {
-            tell(&Event::Again { why: &why });
+            tell(&OperationEvent::Again { why: &why });
             return Ok(());
         }
         let closed = self.give_back(held).await?.map_or_else(String::new, |closed| format!("; {closed}"));

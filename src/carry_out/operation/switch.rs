@@ -12,7 +12,7 @@ use crate::api::writes::Denied;
 use crate::carry_out::act::Hands;
 use crate::carry_out::drain::release;
 use crate::carry_out::events::disable;
-use crate::carry_out::follow::{Following, promotion};
+use crate::carry_out::follow::{FollowStatements, promotion};
 use crate::carry_out::journal::Held;
 use crate::carry_out::relay_log;
 use crate::carry_out::server::{BRIEFLY, CLOSES, Connection};
@@ -31,7 +31,7 @@ use crate::model::source::upstream;
 use crate::observe::activity::long_statements;
 
 use super::steps::{begin, responds, unwritten};
-use super::{Event, OperationEnd, Run};
+use super::{OperationEnd, OperationEvent, Run};
 
 /// How long the other servers may take to apply the rest, and to connect to the new primary.
 const FOLLOWS: Duration = Duration::from_secs(3);
@@ -44,12 +44,12 @@ const REPLICATES: &str = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_S
 const POSITION: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gtid_current_pos";
 
 /// A connection to each server, and the statements by which the others will replicate from the new primary.
-struct Servers {
+struct SwitchConnections {
     old: Ordinal,
     new: Ordinal,
     semi_sync: Option<SemiSyncWait>,
     connections: BTreeMap<Ordinal, Connection>,
-    followings: BTreeMap<Ordinal, Following>,
+    followings: BTreeMap<Ordinal, FollowStatements>,
 }
 
 impl Run<'_> {
@@ -60,10 +60,11 @@ impl Run<'_> {
         seen: &Snapshot,
         plan: &Plan,
         handover: &Handover,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<Result<Learned, Denied>, OperationEnd> {
         let hands = self.hands(held);
-        let mut servers = match Servers::open(&hands, seen, handover, |ordinal| !handover.is_away(seen, ordinal)).await {
+        let mut servers = match SwitchConnections::open(&hands, seen, handover, |ordinal| !handover.is_away(seen, ordinal)).await
+        {
             Ok(servers) => servers,
             Err(denied) => return Ok(Err(denied)),
         };
@@ -94,7 +95,7 @@ impl Run<'_> {
         seen: &Snapshot,
         plan: &Plan,
         handover: &Handover,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<Result<Learned, Denied>, OperationEnd> {
         let hands = self.hands(held);
         let responds = |ordinal: Ordinal| ordinal != handover.from && responds(seen, ordinal);
@@ -105,7 +106,7 @@ impl Run<'_> {
                 None => Ok(()),
             }
         };
-        let opening = Servers::open(&hands, seen, handover, responds);
+        let opening = SwitchConnections::open(&hands, seen, handover, responds);
         let all = async { tokio::join!(Box::pin(fencing), opening, hands.keep_source(seen, handover.to)) };
         let (fenced, servers, kept) = self.beating(held, all).await?;
         if let Err(denied) = fenced {
@@ -144,9 +145,9 @@ impl Run<'_> {
     async fn promote(
         &self,
         held: &mut Held<'_>,
-        servers: &mut Servers,
+        servers: &mut SwitchConnections,
         plan: &Plan,
-        tell: &mut dyn FnMut(&Event<'_>),
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<bool, OperationEnd> {
         let steps = up_to_promotion(plan);
         let at = held.now();
@@ -157,7 +158,7 @@ impl Run<'_> {
         }
         let total = held.journal.current.as_ref().map_or(0, |operation| operation.plan.steps.len()).max(plan.steps.len());
         for (number, step) in steps.iter().enumerate() {
-            tell(&Event::Begins { number: total + 2 - plan.steps.len() + number, total, step });
+            tell(&OperationEvent::Begins { number: total + 2 - plan.steps.len() + number, total, step });
         }
         Ok(true)
     }
@@ -169,7 +170,7 @@ fn up_to_promotion(plan: &Plan) -> Vec<Step> {
     plan.steps.iter().take(last + 1).skip(1).cloned().collect()
 }
 
-impl Servers {
+impl SwitchConnections {
     /// Opens connections to the servers that `which` selects.
     async fn open(
         hands: &Hands<'_>,

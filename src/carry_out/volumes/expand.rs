@@ -25,7 +25,7 @@ use crate::observe::{self, Depth};
 use crate::process::Pace;
 
 use super::guard::{Blocked, Guard};
-use super::{Did, Item, Outcome, Report, VolumesEnd, needed_volumes};
+use super::{Did, Item, VolumeOutcome, VolumeReport, VolumesEnd, needed_volumes};
 
 /// The time limit for one expansion, as a multiple of that for an API server that does not respond: some storage copies the data, which
 /// takes minutes.
@@ -48,7 +48,7 @@ struct Grown {
     did: Did,
     because: String,
     /// The others are not expanded.
-    stops: Option<Outcome>,
+    stops: Option<VolumeOutcome>,
 }
 
 impl Expanding<'_> {
@@ -58,7 +58,7 @@ impl Expanding<'_> {
     /// A required fact is not known.
     pub async fn run(
         &self,
-        confirm: &mut impl AsyncFnMut(&Report) -> Consent,
+        confirm: &mut impl AsyncFnMut(&VolumeReport) -> Consent,
         tell: &mut impl FnMut(&str),
     ) -> Result<VolumesEnd, Failure> {
         let set = whole_set(self.api, self.target).await?;
@@ -87,15 +87,15 @@ impl Expanding<'_> {
         }
         let declined = match confirm(&report).await {
             Consent::Given => None,
-            Consent::Declined => Some((Outcome::Declined, "Nothing was changed.")),
+            Consent::Declined => Some((VolumeOutcome::Declined, "Nothing was changed.")),
             Consent::NoTerminal => Some((
-                Outcome::NoTerminal,
+                VolumeOutcome::NoTerminal,
                 "There is no terminal to ask at: add -y to do this without a question. Nothing was changed.",
             )),
         };
         if let Some((outcome, message)) = declined {
             report.items.iter_mut().for_each(|item| item.did = Did::NotReached);
-            return Ok(VolumesEnd::Report(Report {
+            return Ok(VolumesEnd::Report(VolumeReport {
                 outcome,
                 message: message.to_owned(),
                 notes: Vec::new(),
@@ -111,13 +111,13 @@ impl Expanding<'_> {
         Box::pin(observe::cluster(self.api, self.target, self.depth)).await
     }
 
-    fn nothing(&self, seen: &Snapshot, set: &Value) -> Report {
+    fn nothing(&self, seen: &Snapshot, set: &Value) -> VolumeReport {
         let message = format!("Every volume of {} already has {} or more.", self.target.name, self.size);
         let (notes, next) = self.template(seen, set);
-        Report { outcome: Outcome::NothingToDo, message, rule: None, items: Vec::new(), notes, next }
+        VolumeReport { outcome: VolumeOutcome::NothingToDo, message, rule: None, items: Vec::new(), notes, next }
     }
 
-    fn planned(&self, seen: &Snapshot, set: &Value, growths: &[Growth]) -> Report {
+    fn planned(&self, seen: &Snapshot, set: &Value, growths: &[Growth]) -> VolumeReport {
         let item = |growth: &Growth| {
             let now = growth.volume.requested.as_deref().unwrap_or("?");
             let because = if growth.asked {
@@ -129,7 +129,14 @@ impl Expanding<'_> {
         };
         let (notes, next) = self.template(seen, set);
         let message = format!("{} would be expanded to {}, one after the other.", volumes(growths.len()), self.size);
-        Report { outcome: Outcome::Planned, message, rule: None, items: growths.iter().map(item).collect(), notes, next }
+        VolumeReport {
+            outcome: VolumeOutcome::Planned,
+            message,
+            rule: None,
+            items: growths.iter().map(item).collect(),
+            notes,
+            next,
+        }
     }
 
     /// The note about the claim template, which cannot be changed: a new member gets a volume of its size.
@@ -170,12 +177,12 @@ impl Expanding<'_> {
         patch(self.api, Resource::Claims, &self.target.namespace, &volume.name, &operations, dry_run).await.map(drop)
     }
 
-    async fn proven(&self, mut report: Report, growths: &[Growth]) -> Report {
+    async fn proven(&self, mut report: VolumeReport, growths: &[Growth]) -> VolumeReport {
         for (item, growth) in report.items.iter_mut().zip(growths).filter(|(_, growth)| !growth.asked) {
             item.server = Some(self.ask(&growth.volume, true).await.map_err(Into::into));
         }
         if report.items.iter().any(|item| matches!(item.server, Some(Err(_)))) {
-            report.outcome = Outcome::Denied;
+            report.outcome = VolumeOutcome::Denied;
         }
         report
     }
@@ -185,7 +192,7 @@ impl Expanding<'_> {
         guard: &mut Guard<'_>,
         seen: &Snapshot,
         growths: &[Growth],
-        report: &mut Report,
+        report: &mut VolumeReport,
         tell: &mut impl FnMut(&str),
     ) -> Result<(), Failure> {
         let mut ended = None;
@@ -201,13 +208,13 @@ impl Expanding<'_> {
                 Err(Blocked::Refused(refusal)) => {
                     report.rule = Some(refusal.rule);
                     report.next = refusal.by_hand;
-                    Grown { did: Did::NotReached, because: refusal.summary, stops: Some(Outcome::Stopped) }
+                    Grown { did: Did::NotReached, because: refusal.summary, stops: Some(VolumeOutcome::Stopped) }
                 }
             };
             (report.items[number].did, report.items[number].because) = (grown.did, grown.because);
             ended = grown.stops;
         }
-        report.outcome = ended.unwrap_or(Outcome::Done);
+        report.outcome = ended.unwrap_or(VolumeOutcome::Done);
         let done = report.items.iter().filter(|item| matches!(item.did, Did::Expanded | Did::Pending)).count();
         let name = &self.target.name;
         report.message = match ended {
@@ -216,7 +223,7 @@ impl Expanding<'_> {
                 format!("{} of {} of {name} {} expanded; the others were not changed.", done, volumes(growths.len()), was(done))
             }
         };
-        if matches!(ended, Some(Outcome::Failed | Outcome::TimedOut)) {
+        if matches!(ended, Some(VolumeOutcome::Failed | VolumeOutcome::TimedOut)) {
             report.rule = Some(&rules::NOT_EXPANDED);
             let broken = report.items.iter().find(|item| item.did == Did::Failed).map(|item| item.volume.name.clone());
             report.next = vec![NextCommand::Kubectl(vec!["describe".to_owned(), "pvc".to_owned(), broken.unwrap_or_default()])];
@@ -224,7 +231,7 @@ impl Expanding<'_> {
         Ok(())
     }
 
-    fn with_progress(&self, failure: Failure, report: &Report) -> Failure {
+    fn with_progress(&self, failure: Failure, report: &VolumeReport) -> Failure {
         let done = report.items.iter().filter(|item| item.did == Did::Expanded).count();
         failure.and(&format!("{} of {} expanded before", volumes(done), was(done)))
     }
@@ -242,11 +249,11 @@ impl Expanding<'_> {
                 }
                 Err(Denied::Gone | Denied::Changed | Denied::Exists) => {
                     let because = "another client has changed or replaced it".to_owned();
-                    return Ok(Grown { did: Did::Failed, because, stops: Some(Outcome::Failed) });
+                    return Ok(Grown { did: Did::Failed, because, stops: Some(VolumeOutcome::Failed) });
                 }
                 Err(Denied::Refused(words) | Denied::Undone(words) | Denied::Busy(words)) => {
                     let because = format!("the API server rejects the change: {words}");
-                    return Ok(Grown { did: Did::Failed, because, stops: Some(Outcome::Failed) });
+                    return Ok(Grown { did: Did::Failed, because, stops: Some(VolumeOutcome::Failed) });
                 }
             }
         }
@@ -285,7 +292,7 @@ impl Expanding<'_> {
                 Ok(grown) => return Ok(grown),
                 Err(why) if Instant::now() >= limit => {
                     let because = format!("time limit exceeded: {why}");
-                    return Ok(Grown { did: Did::Failed, because, stops: Some(Outcome::TimedOut) });
+                    return Ok(Grown { did: Did::Failed, because, stops: Some(VolumeOutcome::TimedOut) });
                 }
                 Err(_) => sleep(self.pace.check).await,
             }
@@ -333,7 +340,7 @@ impl Expanding<'_> {
 }
 
 fn failed(because: String) -> Grown {
-    Grown { did: Did::Failed, because, stops: Some(Outcome::Failed) }
+    Grown { did: Did::Failed, because, stops: Some(VolumeOutcome::Failed) }
 }
 
 /// Bytes of the file system of the data directory.

@@ -11,7 +11,7 @@ use crate::carry_out::helper::Helpers;
 use crate::carry_out::{Consent, Mode};
 use crate::decide::helper::Helper;
 use crate::decide::unobserved;
-use crate::decide::volumes::list::{Entry, Seen, entries};
+use crate::decide::volumes::list::{Entry, NamespaceVolumes, entries};
 use crate::decide::volumes::prune::{Mounts, leftovers, to_read};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::{Fact, Why};
@@ -35,7 +35,7 @@ pub struct Listing<'a> {
 }
 
 /// What was found.
-pub struct Found {
+pub struct VolumeInventory {
     pub taken: jiff::Timestamp,
     /// `None`: all.
     pub namespace: Option<String>,
@@ -53,7 +53,7 @@ impl Listing<'_> {
     ///
     /// # Errors
     /// The StatefulSets, their pods or the PVCs could not be listed.
-    pub async fn run(&self, agree: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent) -> Result<Found, Failure> {
+    pub async fn run(&self, agree: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent) -> Result<VolumeInventory, Failure> {
         let limit = self.depth.pod_timeout;
         let volumes = volumes_in(self.api, self.scope).await?;
         let mounts = within(limit, mounts(self.api, self.scope)).await;
@@ -77,7 +77,7 @@ impl Listing<'_> {
                 let (mounts, sets) = (here(&mounts, namespace), here(&sets, namespace));
                 let mut each = clusters.chunk_by(|a, b| a.target.namespace == b.target.namespace);
                 let clusters = each.find(|some| some[0].target.namespace == *namespace).unwrap_or_default();
-                entries(&Seen { namespace, clusters, volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim }, only)
+                entries(&NamespaceVolumes { namespace, clusters, volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim }, only)
             })
             .collect();
         if let (Some(only), true, true) = (only, entries.is_empty(), clusters.is_empty()) {
@@ -92,7 +92,14 @@ impl Listing<'_> {
         let unseen = extras.into_iter().filter_map(|(what, why)| Some((what, why?.clone()))).collect();
         let taken = self.depth.clock.now();
         let namespace = self.scope.namespace().map(str::to_owned);
-        Ok(Found { taken, namespace, entries, unread, unseen, exit: worst(exits.into_iter().chain(clusters.iter().map(exit))) })
+        Ok(VolumeInventory {
+            taken,
+            namespace,
+            entries,
+            unread,
+            unseen,
+            exit: worst(exits.into_iter().chain(clusters.iter().map(exit))),
+        })
     }
 
     /// The selected clusters. The name may be that of a deleted StatefulSet whose volumes still exist.

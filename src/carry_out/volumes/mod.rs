@@ -27,13 +27,13 @@ use super::prepare::unseen;
 pub enum VolumesEnd {
     /// Nothing was changed.
     Refused(Refusal),
-    Report(Report),
+    Report(VolumeReport),
 }
 
 /// The result for each volume.
 #[derive(Clone, Debug)]
-pub struct Report {
-    pub outcome: Outcome,
+pub struct VolumeReport {
+    pub outcome: VolumeOutcome,
     /// One sentence.
     pub message: String,
     /// Why it stopped early.
@@ -44,7 +44,7 @@ pub struct Report {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum VolumeOutcome {
     Done,
     NothingToDo,
     Planned,
@@ -58,7 +58,7 @@ pub enum Outcome {
     Failed,
 }
 
-impl Outcome {
+impl VolumeOutcome {
     #[must_use]
     pub const fn exit(self) -> Exit {
         match self {

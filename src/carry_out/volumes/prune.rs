@@ -33,7 +33,7 @@ use crate::process::Pace;
 
 use super::guard::{Blocked, Guard};
 use super::read::{Read, read};
-use super::{Did, Item, Outcome, Report, VolumesEnd, needed_mounts, needed_volumes, tell_reclaim};
+use super::{Did, Item, VolumeOutcome, VolumeReport, VolumesEnd, needed_mounts, needed_volumes, tell_reclaim};
 
 /// A PVC that no pod mounts is gone within a second.
 const GONE: Duration = Duration::from_secs(30);
@@ -52,7 +52,7 @@ pub struct Pruning<'a> {
 }
 
 /// What may be deleted, and the state on which that decision is based.
-struct Judged {
+struct PruneAssessment {
     seen: Snapshot,
     custody: Custody,
     judged: Vec<(Leftover, Fate)>,
@@ -62,7 +62,7 @@ struct Judged {
 /// An early end, or the decision for each volume.
 enum Before {
     End(VolumesEnd),
-    Judged(Box<Judged>),
+    Judged(Box<PruneAssessment>),
 }
 
 impl Pruning<'_> {
@@ -73,7 +73,7 @@ impl Pruning<'_> {
     pub async fn run(
         &self,
         agree: &mut impl AsyncFnMut(&[Helper]) -> Consent,
-        confirm: &mut impl AsyncFnMut(&Report) -> Consent,
+        confirm: &mut impl AsyncFnMut(&VolumeReport) -> Consent,
         tell: &mut impl FnMut(&str),
     ) -> Result<VolumesEnd, Failure> {
         let set = whole_set(self.api, self.target).await?;
@@ -98,12 +98,12 @@ impl Pruning<'_> {
         }
         let declined = match confirm(&report).await {
             Consent::Given => None,
-            Consent::Declined => Some(Outcome::Declined),
-            Consent::NoTerminal => Some(Outcome::NoTerminal),
+            Consent::Declined => Some(VolumeOutcome::Declined),
+            Consent::NoTerminal => Some(VolumeOutcome::NoTerminal),
         };
         if let Some(outcome) = declined {
             report.items.iter_mut().filter(|item| item.did == Did::WouldDelete).for_each(|item| item.did = Did::NotReached);
-            return Ok(VolumesEnd::Report(Report { outcome, message: "Nothing was deleted.".to_owned(), ..report }));
+            return Ok(VolumesEnd::Report(VolumeReport { outcome, message: "Nothing was deleted.".to_owned(), ..report }));
         }
         self.delete_all(&mut guard, &judged, &mut report, tell).await?;
         self.read_back(&mut report).await;
@@ -151,7 +151,7 @@ impl Pruning<'_> {
         let apart = apart(&left, &survivors);
         let fates: Vec<Fate> = left.iter().map(|left| fate(left, apart, &survivors, self.accepted)).collect();
         let judged = left.into_iter().zip(fates).collect();
-        Ok(Before::Judged(Box::new(Judged { judged, seen, custody, survivors })))
+        Ok(Before::Judged(Box::new(PruneAssessment { judged, seen, custody, survivors })))
     }
 
     async fn check(&self) -> Result<Snapshot, Failure> {
@@ -164,15 +164,15 @@ impl Pruning<'_> {
         Ok(leftovers(seen, &volumes, &Fact::Known(needed_mounts(self.api, namespace).await?)))
     }
 
-    fn nothing(&self, seen: &Snapshot) -> Report {
+    fn nothing(&self, seen: &Snapshot) -> VolumeReport {
         let name = &self.target.name;
         let notes = seen
             .objects
             .stateful_set
             .deletes_claims_when_scaled
             .then(|| format!("Kubernetes itself deletes the PVCs of {name} after a scale-in (whenScaled: Delete)."));
-        Report {
-            outcome: Outcome::NothingToDo,
+        VolumeReport {
+            outcome: VolumeOutcome::NothingToDo,
             message: format!("No volume of {name} is left over."),
             rule: None,
             items: Vec::new(),
@@ -193,7 +193,7 @@ impl Pruning<'_> {
             Read::Planned(helpers) => {
                 let names: Vec<&str> = helpers.iter().map(|helper| helper.name.as_str()).collect();
                 let message = format!("The contents of the volumes decide. They would be read first, by {}.", names.join(", "));
-                (Outcome::Planned, message, all(Did::WouldRead, "a helper pod would read its contents"))
+                (VolumeOutcome::Planned, message, all(Did::WouldRead, "a helper pod would read its contents"))
             }
             Read::Denied(denied) => {
                 if let Some((_, Denied::Forbidden(permission))) =
@@ -205,23 +205,23 @@ impl Pruning<'_> {
                 let why: Vec<String> =
                     denied.iter().map(|(helper, why)| format!("{}: {}", helper.name, Why::from(why.clone()))).collect();
                 let message = format!("The API server would reject a helper pod: {}. Nothing was deleted.", why.join("; "));
-                (Outcome::Denied, message, all(Did::Kept, "its contents could not be read"))
+                (VolumeOutcome::Denied, message, all(Did::Kept, "its contents could not be read"))
             }
             Read::NoTerminal => (
-                Outcome::NoTerminal,
+                VolumeOutcome::NoTerminal,
                 "There is no terminal to ask at: add -y to do this without a question. Nothing was deleted.".to_owned(),
                 all(Did::NotReached, "its contents were not read"),
             ),
             Read::Declined | Read::Files(_) => {
-                (Outcome::Declined, "Nothing was deleted.".to_owned(), all(Did::NotReached, "its contents were not read"))
+                (VolumeOutcome::Declined, "Nothing was deleted.".to_owned(), all(Did::NotReached, "its contents were not read"))
             }
         };
-        let mut report = Report { outcome, message, rule: None, items, notes: Vec::new(), next: Vec::new() };
+        let mut report = VolumeReport { outcome, message, rule: None, items, notes: Vec::new(), next: Vec::new() };
         tell_reclaim(self.api, &mut report.items, self.depth.pod_timeout).await;
         Ok(VolumesEnd::Report(if self.mode == Mode::Prove { self.proven(report).await } else { report }))
     }
 
-    async fn planned(&self, judged: &Judged) -> Report {
+    async fn planned(&self, judged: &PruneAssessment) -> VolumeReport {
         let items = judged.judged.iter().flat_map(|(left, fate)| {
             let (did, because, loss) = match fate {
                 Fate::Goes { because, loss } => (Did::WouldDelete, because, loss),
@@ -245,11 +245,11 @@ impl Pruning<'_> {
         }
         let count = items.iter().filter(|item| item.did == Did::WouldDelete).count();
         let message = format!("{} of {} would be deleted.", volumes(count), self.target.name);
-        Report { outcome: Outcome::Planned, message, rule: None, items, notes, next: Vec::new() }
+        VolumeReport { outcome: VolumeOutcome::Planned, message, rule: None, items, notes, next: Vec::new() }
     }
 
     /// Asks the API server about every deletion.
-    async fn proven(&self, mut report: Report) -> Report {
+    async fn proven(&self, mut report: VolumeReport) -> VolumeReport {
         for item in report.items.iter_mut().filter(|item| matches!(item.did, Did::WouldDelete | Did::WouldRead)) {
             let (name, uid) = (&item.volume.name, &item.volume.uid);
             let answer = delete(self.api, Resource::Claims, &self.target.namespace, name, uid, true).await;
@@ -262,8 +262,8 @@ impl Pruning<'_> {
     async fn delete_all(
         &self,
         guard: &mut Guard<'_>,
-        judged: &Judged,
-        report: &mut Report,
+        judged: &PruneAssessment,
+        report: &mut VolumeReport,
         tell: &mut impl FnMut(&str),
     ) -> Result<(), Failure> {
         for number in 0..report.items.len() {
@@ -293,7 +293,7 @@ impl Pruning<'_> {
         Ok(())
     }
 
-    async fn delete(&self, guard: &mut Guard<'_>, judged: &Judged, volume: &Volume) -> Result<Did, Blocked> {
+    async fn delete(&self, guard: &mut Guard<'_>, judged: &PruneAssessment, volume: &Volume) -> Result<Did, Blocked> {
         loop {
             self.still(judged, guard, volume).await?;
             let pass = guard.pass().await?;
@@ -320,7 +320,7 @@ impl Pruning<'_> {
     }
 
     /// Whether the cluster has not changed since the decision, and no pod uses the volume.
-    async fn still(&self, judged: &Judged, guard: &Guard<'_>, volume: &Volume) -> Result<(), Blocked> {
+    async fn still(&self, judged: &PruneAssessment, guard: &Guard<'_>, volume: &Volume) -> Result<(), Blocked> {
         let refused = |because: String| {
             let name = &self.target.name;
             let refusal = Refusal::new(&rules::CHANGED_MEANWHILE, format!("{name} has changed since its volumes were checked"));
@@ -354,7 +354,7 @@ impl Pruning<'_> {
     }
 
     /// A deletion counts only when the PVC is gone (safety G6).
-    async fn read_back(&self, report: &mut Report) {
+    async fn read_back(&self, report: &mut VolumeReport) {
         let began = Instant::now();
         loop {
             let found = list_volumes(self.api, &self.target.namespace).await;
@@ -373,7 +373,7 @@ impl Pruning<'_> {
         }
     }
 
-    fn still_there(&self, report: &mut Report, found: &Fact<Vec<Volume>>) {
+    fn still_there(&self, report: &mut VolumeReport, found: &Fact<Vec<Volume>>) {
         for item in report.items.iter_mut().filter(|item| item.did == Did::Going) {
             let now = found.known().ok().and_then(|all| all.iter().find(|volume| volume.uid == item.volume.uid));
             match now {
@@ -387,7 +387,7 @@ impl Pruning<'_> {
         }
     }
 
-    fn told(&self, report: Report) -> Report {
+    fn told(&self, report: VolumeReport) -> VolumeReport {
         let count = |did: Did| report.items.iter().filter(|item| item.did == did).count();
         let (deleted, kept) = (count(Did::Deleted), count(Did::Kept));
         let open = count(Did::Going) + count(Did::Failed);
@@ -404,9 +404,9 @@ impl Pruning<'_> {
             message.push_str(&format!(", {left} {} not deleted because something changed", was(left)));
         }
         let outcome = match () {
-            () if report.rule.is_some() => Outcome::Stopped,
-            () if open > 0 => Outcome::Failed,
-            () => Outcome::Done,
+            () if report.rule.is_some() => VolumeOutcome::Stopped,
+            () if open > 0 => VolumeOutcome::Failed,
+            () => VolumeOutcome::Done,
         };
         let kept = report.items.iter().filter(|item| item.did == Did::Kept).filter_map(|item| item.loss.as_ref());
         let mut accept: Vec<&Loss> = kept.collect();
@@ -414,7 +414,7 @@ impl Pruning<'_> {
         let words = |text: String| NextCommand::Plugin(text.split(' ').map(str::to_owned).collect());
         let next: Vec<NextCommand> = accept.into_iter().map(|loss| words(accepting(name, loss))).collect();
         let next = report.next.iter().cloned().chain(next).collect();
-        Report { outcome, message: message + ".", next, ..report }
+        VolumeReport { outcome, message: message + ".", next, ..report }
     }
 }
 

@@ -11,11 +11,11 @@ use crate::api::connect::connect;
 use crate::api::secret::with_password;
 use crate::api::writes::Denied;
 use crate::carry_out::journal::Held;
-use crate::carry_out::operation::Event;
+use crate::carry_out::operation::OperationEvent;
 use crate::carry_out::prepare::{Preparation, Prepared, operation, take, whole_set};
 use crate::cli::Request;
 use crate::cli::galera::{Bootstrap, BootstrapFlags, Recover};
-use crate::cli::operation::{Failover, OfPod, Rebuild, Restart, Routing, Scale, Switchover, Upgrade, Whole};
+use crate::cli::operation::{Failover, OfPod, RebuildArgs, RestartArgs, Routing, ScaleArgs, SwitchoverArgs, UpgradeArgs, Whole};
 use crate::cli::pod_name::PodName;
 use crate::cli::write::DryRun;
 use crate::decide::operation::intent::Intent;
@@ -60,7 +60,7 @@ pub fn recover(request: &Request, args: &Recover, process: &mut Process, printer
 }
 
 /// `scale`.
-pub fn scale(request: &Request, args: &Scale, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn scale(request: &Request, args: &ScaleArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let volumes = match (args.reuse_pvcs, args.prune_pvcs) {
         (true, _) => Volumes::Reuse,
         (_, true) => Volumes::Prune,
@@ -72,14 +72,14 @@ pub fn scale(request: &Request, args: &Scale, process: &mut Process, printer: &m
 }
 
 /// `rebuild`.
-pub fn rebuild(request: &Request, args: &Rebuild, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn rebuild(request: &Request, args: &RebuildArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let accepted = accepted(&args.one.accept_data_loss);
     let intent = |ordinal| Intent::Rebuild(rebuilding::RebuildRequest { ordinal, new_volume: args.new_volume, accepted });
     of_pod(intent, request, &args.one, process, printer)
 }
 
 /// `upgrade`.
-pub fn upgrade(request: &Request, args: &Upgrade, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn upgrade(request: &Request, args: &UpgradeArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let (image, partition) = (args.image.clone(), args.partition);
     let intent = Intent::Upgrade(upgrading::UpgradeRequest { image, partition, skips_lts: args.allow_lts_skip });
     // With --follow, only the partition changes: what Argo CD or Flux sets is left to it.
@@ -88,7 +88,7 @@ pub fn upgrade(request: &Request, args: &Upgrade, process: &mut Process, printer
 }
 
 /// `restart`.
-pub fn restart(request: &Request, args: &Restart, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn restart(request: &Request, args: &RestartArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let Some(pod) = &args.pod else { return whole(&Intent::Restart(None), request, &args.whole, process, printer) };
     let Some((set, ordinal)) = member(&pod.0) else { return no_member(&pod.0, printer) };
     if let Some(other) = args.whole.target.as_ref().map(TargetName::name).filter(|name| *name != set) {
@@ -99,7 +99,7 @@ pub fn restart(request: &Request, args: &Restart, process: &mut Process, printer
 }
 
 /// `switchover`.
-pub fn switchover(request: &Request, args: &Switchover, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn switchover(request: &Request, args: &SwitchoverArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let name = |pod: &Option<PodName>| pod.as_ref().map(|pod| pod.0.clone());
     let promotion = Promotion {
         to: name(&args.to),
@@ -281,7 +281,7 @@ async fn awaited(
             return Ok(Prepared::Wait { why, limit, then });
         }
         if told != why {
-            desk.printer.step(&Progress::new(&Event::Waits { why: &why }));
+            desk.printer.step(&Progress::new(&OperationEvent::Waits { why: &why }));
             told = why;
         }
         tokio::time::sleep(desk.process.pace.check).await;

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::api::Api;
 use crate::carry_out::journal::Held;
-use crate::carry_out::operation::{Event, OperationEnd, Run};
+use crate::carry_out::operation::{OperationEnd, OperationEvent, Run};
 use crate::cli::Request;
 use crate::cli::write::Write;
 use crate::commands::backup::save_errant;
@@ -23,7 +23,7 @@ use crate::observe::Depth;
 use crate::output::Printer;
 use crate::output::command_line::OwnFlags;
 use crate::output::operation::{OperationMessages, OperationOutput, Progress};
-use crate::output::progress::Waiting;
+use crate::output::progress::WaitIndicator;
 use crate::output::prompt::{self, Asker};
 use crate::process::{Interrupts, Process, Terminal, until_interrupted};
 
@@ -134,10 +134,10 @@ pub async fn carry_out(
         deadline: desk.deadline,
     };
     let mut before = held.journal.current.clone();
-    let waiting = Waiting::new(desk.process.terminal, "running");
+    let waiting = WaitIndicator::new(desk.process.terminal, "running");
     let mut end = loop {
         let printer = &mut *desk.printer;
-        let mut tell = |event: &Event<'_>| {
+        let mut tell = |event: &OperationEvent<'_>| {
             waiting.aside();
             printer.step(&Progress::new(event));
             waiting.back();

@@ -6,7 +6,7 @@ use std::time::Instant;
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::secret::with_password;
-use crate::carry_out::journal::Found;
+use crate::carry_out::journal::StoredJournal;
 use crate::carry_out::operation::check;
 use crate::carry_out::prepare::held_by;
 use crate::cli::Request;
@@ -37,7 +37,7 @@ pub(super) fn give_up(request: &Request, args: &Going, process: &mut Process, pr
 }
 
 async fn unlock(desk: &mut Desk<'_>, api: &Api, target: &Target) -> Result<OperationOutput, Failure> {
-    let Some(found) = Found::read(api, target).await?.filter(Found::locks) else {
+    let Some(found) = StoredJournal::read(api, target).await?.filter(StoredJournal::locks) else {
         return Ok(OperationMessages::nothing_to_resume(target));
     };
     let operation = found.journal.as_ref().ok().and_then(|journal| journal.current.as_ref());
@@ -74,11 +74,11 @@ async fn unlock(desk: &mut Desk<'_>, api: &Api, target: &Target) -> Result<Opera
 }
 
 /// Whether the operation does not change for as long as a heartbeat may stop (safety E1).
-async fn stands_still(api: &Api, target: &Target, found: &Found, pace: Pace) -> Result<bool, Failure> {
+async fn stands_still(api: &Api, target: &Target, found: &StoredJournal, pace: Pace) -> Result<bool, Failure> {
     let began = Instant::now();
     while began.elapsed() < pace.silence {
         tokio::time::sleep(pace.silence / 20).await;
-        if !Found::read(api, target).await?.is_some_and(|now| now.is_as(found)) {
+        if !StoredJournal::read(api, target).await?.is_some_and(|now| now.is_as(found)) {
             return Ok(false);
         }
     }

@@ -12,9 +12,9 @@ use crate::api::connect::connect;
 use crate::api::objects::get_stateful_set;
 use crate::api::secret::with_password;
 use crate::carry_out::journal::{Held, Unwritten, all};
-use crate::carry_out::prepare::{Left, held_by, left, stands_still, whole_set};
+use crate::carry_out::prepare::{UnfinishedOperation, held_by, left, stands_still, whole_set};
 use crate::cli::Request;
-use crate::cli::operation::{Going, OperationVerb, Which};
+use crate::cli::operation::{Going, OperationVerb, TargetArgs};
 use crate::cli::write::DryRun;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::journal::{Holder, Operation};
@@ -23,7 +23,7 @@ use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::output::Printer;
 use crate::output::command_line::OwnFlags;
-use crate::output::operation::{Journal, JournalList, OperationMessages, OperationOutput};
+use crate::output::operation::{JournalList, JournalStatus, OperationMessages, OperationOutput};
 use crate::process::{Process, run_async, until_interrupted};
 
 use desk::{Desk, carry_out, confirm, desk, leave_at_the_second, shown, untouched};
@@ -86,7 +86,7 @@ async fn resume(desk: &mut Desk<'_>, api: &Api, target: &Target, abort: bool) ->
     let found = until_interrupted(desk.process.signals, Box::pin(left(api, target, desk.depth, &held.journal, abort)))
         .await
         .map_err(untouched)?;
-    let Left { mut operation, plan, confirmed, .. } = match found {
+    let UnfinishedOperation { mut operation, plan, confirmed, .. } = match found {
         Ok(left) => left,
         Err(refusal) => return Ok(told.refused(&refusal, true)),
     };
@@ -119,19 +119,20 @@ fn list(request: &Request, process: &Process, printer: &mut Printer) -> Exit {
         all(&api, api.namespace()).await
     };
     match run_async(process.signals, work) {
-        Ok(found) => printer
-            .show(&JournalList { items: found.iter().map(|(target, journal)| Journal::new(target, journal, &flags)).collect() }),
+        Ok(found) => printer.show(&JournalList {
+            items: found.iter().map(|(target, journal)| JournalStatus::new(target, journal, &flags)).collect(),
+        }),
         Err(failure) => printer.fail(&failure),
     }
 }
 
-fn show(request: &Request, args: &Which, process: &Process, printer: &mut Printer) -> Exit {
+fn show(request: &Request, args: &TargetArgs, process: &Process, printer: &mut Printer) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
     let work = async {
         let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
         let target = target(&api, args.target.as_ref(), false, process.terminal).await?;
         let held = Held::read(&api, &target, reader(process), process.clock, process.pace.patience).await?;
-        Ok(Journal::new(&target, &held.journal, &flags))
+        Ok(JournalStatus::new(&target, &held.journal, &flags))
     };
     match run_async(process.signals, work) {
         Ok(journal) => printer.show(&journal),
@@ -139,7 +140,7 @@ fn show(request: &Request, args: &Which, process: &Process, printer: &mut Printe
     }
 }
 
-fn ask_to_stop(request: &Request, args: &Which, process: &Process, printer: &mut Printer) -> Exit {
+fn ask_to_stop(request: &Request, args: &TargetArgs, process: &Process, printer: &mut Printer) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
     let work = async {
         let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;

@@ -3,15 +3,15 @@
 use futures::future::join_all;
 
 use super::input::Input;
-use super::place::{Place, Server};
+use super::place::{SqlContext, SqlServer};
 use super::run::{Out, Running, find, unasked};
 use crate::cli::{self, Request};
-use crate::decide::sql::{Effect, Role, any};
+use crate::decide::sql::{ChosenRole, SqlEffect, any};
 use crate::failure::{Exit, Failure};
 use crate::model::sql::{Quoting, Statement};
 use crate::output::Printer;
 use crate::output::sql::Writer;
-use crate::output::sql::side::{Server as Answered, SqlComparison};
+use crate::output::sql::side::{ServerAnswers, SqlComparison};
 use crate::process::{Interrupts, Process, run_async};
 
 /// Runs the input on all servers, and shows the results side by side.
@@ -26,7 +26,7 @@ pub fn statements(request: &Request, args: &cli::Sql, input: &Input, process: &P
             async move {
                 match member.server.known() {
                     Ok(_) => one(request, args, input, place, pod, interrupts).await,
-                    Err(why) => Answered { failure: Some(unasked(&pod, why, &args.on)), pod, answers: Vec::new() },
+                    Err(why) => ServerAnswers { failure: Some(unasked(&pod, why, &args.on)), pod, answers: Vec::new() },
                 }
             }
         });
@@ -45,12 +45,12 @@ async fn one(
     request: &Request,
     args: &cli::Sql,
     input: &Input,
-    place: &Place,
+    place: &SqlContext,
     pod: String,
     mut interrupts: Interrupts,
-) -> Answered {
+) -> ServerAnswers {
     let mut out = Out::held();
-    let server = Server { pod: place.pod(pod.clone()), role: Role::Named, effect: Effect::Reads };
+    let server = SqlServer { pod: place.pod(pod.clone()), role: ChosenRole::Named, effect: SqlEffect::Reads };
     let asking = async {
         let mut running = Running::open(place, server, args, request.pod_timeout).await?;
         let statements = input.statements(running.standing.quoting, args.write)?;
@@ -58,5 +58,5 @@ async fn one(
     };
     let failure = asking.await.err();
     let answers = if let Writer::Held(held) = out.writer { held.answers } else { Vec::new() };
-    Answered { pod, answers, failure }
+    ServerAnswers { pod, answers, failure }
 }

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 
 use crate::cli;
-use crate::decide::sql::{Effect, guarded};
+use crate::decide::sql::{SqlEffect, guarded};
 use crate::failure::{Failure, Kind};
 use crate::model::sql::{Quoting, Statement, only_configures};
 use crate::process::Process;
@@ -56,15 +56,15 @@ impl Input {
     }
 
     /// What they do to a server, however it reads quotes.
-    pub fn effect(&self, write: bool) -> Effect {
+    pub fn effect(&self, write: bool) -> SqlEffect {
         let local = |quoting| {
             let statements = self.statements(quoting, write);
             statements.is_ok_and(|all| all.iter().all(|statement| only_configures(&statement.text, quoting)))
         };
         match write {
-            false => Effect::Reads,
-            true if Quoting::ALL.into_iter().all(local) => Effect::Server,
-            true => Effect::Data,
+            false => SqlEffect::Reads,
+            true if Quoting::ALL.into_iter().all(local) => SqlEffect::Server,
+            true => SqlEffect::Data,
         }
     }
 

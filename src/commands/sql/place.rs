@@ -5,7 +5,7 @@ use crate::api::sql::client::Login;
 use crate::api::{Api, PodRef, secret};
 use crate::cli::{self, Request};
 use crate::commands::missing_password;
-use crate::decide::sql::{Effect, On, Role, choose};
+use crate::decide::sql::{ChosenRole, On, SqlEffect, choose};
 use crate::failure::{Failure, Kind};
 use crate::model::names::set_of_pod;
 use crate::model::snapshot::Snapshot;
@@ -16,21 +16,21 @@ use crate::process::Process;
 use super::super::cluster;
 
 /// Everything that is known before a server is queried.
-pub struct Place {
+pub struct SqlContext {
     pub api: Api,
     pub login: Login,
     pub seen: Snapshot,
 }
 
 /// One server.
-pub struct Server {
+pub struct SqlServer {
     pub pod: PodRef,
-    pub role: Role,
+    pub role: ChosenRole,
     /// What the statements may do.
-    pub effect: Effect,
+    pub effect: SqlEffect,
 }
 
-impl Place {
+impl SqlContext {
     /// Connects, and checks the cluster.
     ///
     /// # Errors
@@ -57,9 +57,9 @@ impl Place {
     ///
     /// # Errors
     /// There is none, or not one only.
-    pub fn server(&self, args: &cli::Sql, effect: Effect) -> Result<Server, Failure> {
+    pub fn server(&self, args: &cli::Sql, effect: SqlEffect) -> Result<SqlServer, Failure> {
         let choice = choose(&self.seen, &args.on, effect)?;
-        Ok(Server { pod: self.pod(self.seen.pod_name(choice.ordinal)), role: choice.role, effect })
+        Ok(SqlServer { pod: self.pod(self.seen.pod_name(choice.ordinal)), role: choice.role, effect })
     }
 
     /// The database container of a pod of the cluster.

@@ -4,16 +4,16 @@ use std::io;
 use std::time::Duration;
 
 use super::input::Input;
-use super::place::{Place, Server};
-use crate::api::sql::client::{Done, Session, Standing, StatementOutput, kill_query};
+use super::place::{SqlContext, SqlServer};
+use crate::api::sql::client::{Done, Session, SessionStatus, StatementOutput, kill_query};
 use crate::cli::{self, Request};
-use crate::decide::sql::{Effect, On, Role};
+use crate::decide::sql::{ChosenRole, On, SqlEffect};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::Why;
 use crate::model::sql::Statement;
 use crate::output::Printer;
 use crate::output::progress::during;
-use crate::output::sql::held::Held;
+use crate::output::sql::held::BufferedResults;
 use crate::output::sql::{Page, Writer};
 use crate::process::{Interrupts, Process, run_async};
 
@@ -52,8 +52,13 @@ pub fn statements(request: &Request, args: &cli::Sql, input: &Input, process: &P
 }
 
 /// Checks the cluster. An interrupt ends this: no statement has run yet.
-pub async fn find(request: &Request, args: &cli::Sql, process: &Process, interrupts: &mut Interrupts) -> Result<Place, Failure> {
-    let finding = during(process.terminal, "reading the cluster", Place::find(request, args, process));
+pub async fn find(
+    request: &Request,
+    args: &cli::Sql,
+    process: &Process,
+    interrupts: &mut Interrupts,
+) -> Result<SqlContext, Failure> {
+    let finding = during(process.terminal, "reading the cluster", SqlContext::find(request, args, process));
     tokio::select! {
         biased;
         found = finding => found,
@@ -62,18 +67,18 @@ pub async fn find(request: &Request, args: &cli::Sql, process: &Process, interru
 }
 
 /// Prints which server was chosen, if it could have been another one.
-pub fn note(server: &Server, printer: &mut Printer) {
-    if matches!(server.role, Role::Synced | Role::Replica | Role::Primary) {
+pub fn note(server: &SqlServer, printer: &mut Printer) {
+    if matches!(server.role, ChosenRole::Synced | ChosenRole::Replica | ChosenRole::Primary) {
         printer.remark(&format!("on {}, {}", server.pod.name, server.role));
     }
 }
 
 /// A session on one server, and what it takes to stop its statements.
 pub struct Running<'a> {
-    place: &'a Place,
-    pub server: Server,
+    place: &'a SqlContext,
+    pub server: SqlServer,
     session: Session,
-    pub standing: Standing,
+    pub standing: SessionStatus,
 }
 
 /// Where the results go.
@@ -92,7 +97,7 @@ impl<'p> Out<'p> {
 
     /// Kept, to be compared.
     pub fn held() -> Self {
-        Self { writer: Writer::Held(Held::default()), page: Page::default(), printer: None }
+        Self { writer: Writer::Held(BufferedResults::default()), page: Page::default(), printer: None }
     }
 
     fn put(&mut self) -> io::Result<()> {
@@ -119,7 +124,7 @@ impl<'p> Out<'p> {
 }
 
 /// How a statement ended.
-pub enum Ended {
+pub enum StatementEnd {
     Done(Done),
     /// stdout has no reader any more; the statement was stopped.
     NoReader,
@@ -130,10 +135,10 @@ impl<'a> Running<'a> {
     ///
     /// # Errors
     /// The server cannot be queried, or is not writable any more.
-    pub async fn open(place: &'a Place, server: Server, args: &cli::Sql, limit: Duration) -> Result<Self, Failure> {
+    pub async fn open(place: &'a SqlContext, server: SqlServer, args: &cli::Sql, limit: Duration) -> Result<Self, Failure> {
         let opened = Session::open(&place.api, &server.pod, &place.login, !args.write, limit).await;
         let (session, standing) = opened.map_err(|why| unasked(&server.pod.name, &why, &args.on))?;
-        if server.effect == Effect::Data && standing.read_only {
+        if server.effect == SqlEffect::Data && standing.read_only {
             return Err(Failure::new(Kind::Refused, format!("{} became read-only after it was checked", server.pod.name)));
         }
         Ok(Self { place, server, session, standing })
@@ -151,13 +156,13 @@ impl<'a> Running<'a> {
     ) -> Result<bool, Failure> {
         for statement in statements {
             match self.one(statement, interrupts, out).await? {
-                Ended::Done(Done { error: None, .. }) => {}
-                Ended::Done(Done { error: Some(error), .. }) => {
+                StatementEnd::Done(Done { error: None, .. }) => {}
+                StatementEnd::Done(Done { error: Some(error), .. }) => {
                     let place =
                         if statements.len() > 1 { format!(" (statement in line {})", statement.line) } else { String::new() };
                     return Err(Failure::new(Kind::Other, format!("{} reports {error}{place}", self.server.pod.name)));
                 }
-                Ended::NoReader => return Ok(false),
+                StatementEnd::NoReader => return Ok(false),
             }
         }
         self.session.end();
@@ -168,7 +173,12 @@ impl<'a> Running<'a> {
     ///
     /// # Errors
     /// It was interrupted, the session was lost, or there is more than can be kept.
-    pub async fn one(&mut self, statement: &Statement, interrupts: &mut Interrupts, out: &mut Out<'_>) -> Result<Ended, Failure> {
+    pub async fn one(
+        &mut self,
+        statement: &Statement,
+        interrupts: &mut Interrupts,
+        out: &mut Out<'_>,
+    ) -> Result<StatementEnd, Failure> {
         out.writer.statement(statement, &mut out.page);
         self.session.run(&statement.text, self.standing.quoting);
         loop {
@@ -190,7 +200,7 @@ impl<'a> Running<'a> {
             }
             if let Some(done) = done {
                 self.standing = done.now.clone();
-                return Ok(Ended::Done(done));
+                return Ok(StatementEnd::Done(done));
             }
             if let Some(problem) = out.too_much() {
                 let _ = self.kill().await;
@@ -216,10 +226,10 @@ impl<'a> Running<'a> {
     }
 
     /// stdout was closed, for example by `| head`.
-    async fn no_reader(&mut self) -> Result<Ended, Failure> {
+    async fn no_reader(&mut self) -> Result<StatementEnd, Failure> {
         // The result is not used; a statement that cannot be stopped ends by itself.
         let _ = self.kill().await;
-        Ok(Ended::NoReader)
+        Ok(StatementEnd::NoReader)
     }
 
     /// Stops the running statement, and reports its state. A second interrupt exits at once.
@@ -247,7 +257,7 @@ impl<'a> Running<'a> {
     /// Kills the statement over a second connection, and discards its output meanwhile: a server that waits for its client does not
     /// notice the kill.
     async fn kill(&mut self) -> Result<(), Why> {
-        let Place { api, login, .. } = self.place;
+        let SqlContext { api, login, .. } = self.place;
         let killing = kill_query(api, &self.server.pod, login, self.standing.connection, KILL);
         let session = &mut self.session;
         let draining = async {

@@ -2,13 +2,13 @@
 
 use std::time::Instant;
 
-use super::place::{Place, Server};
-use super::run::{Ended, Out, Running, find, note};
+use super::place::{SqlContext, SqlServer};
+use super::run::{Out, Running, StatementEnd, find, note};
 use crate::cli::global::Format;
 use crate::cli::{self, Request};
-use crate::decide::sql::{Effect, On, Role, refuse_data, refuse_writing};
+use crate::decide::sql::{ChosenRole, On, SqlEffect, refuse_data, refuse_writing};
 use crate::failure::{Exit, Failure, Kind};
-use crate::model::sql::shell::{Input, read};
+use crate::model::sql::shell::{ShellInput, read};
 use crate::model::sql::{Statement, split};
 use crate::output::Printer;
 use crate::output::sql::editor::{Editor, Typed};
@@ -40,7 +40,7 @@ pub fn open(request: &Request, args: &cli::Sql, process: &Process, printer: &mut
         let place = find(request, args, process, &mut interrupts).await?;
         let editor = Editor::open()
             .map_err(|problem| Failure::new(Kind::Other, format!("this terminal cannot be used for a prompt: {problem}")))?;
-        let mut shell = Shell::start(&place, request, args, editor, printing).await?;
+        let mut shell = SqlShell::start(&place, request, args, editor, printing).await?;
         shell.stay(&mut interrupts, printing).await;
         Ok(())
     };
@@ -50,8 +50,8 @@ pub fn open(request: &Request, args: &cli::Sql, process: &Process, printer: &mut
     }
 }
 
-struct Shell<'a> {
-    place: &'a Place,
+struct SqlShell<'a> {
+    place: &'a SqlContext,
     request: &'a Request,
     args: &'a cli::Sql,
     editor: Editor,
@@ -59,16 +59,16 @@ struct Shell<'a> {
     running: Option<Running<'a>>,
     /// Shown in the prompt.
     pod: String,
-    effect: Effect,
+    effect: SqlEffect,
     database: Option<String>,
     /// Lines that are no whole statement yet.
     typed: String,
     delimiter: String,
 }
 
-impl<'a> Shell<'a> {
+impl<'a> SqlShell<'a> {
     async fn start(
-        place: &'a Place,
+        place: &'a SqlContext,
         request: &'a Request,
         args: &'a cli::Sql,
         editor: Editor,
@@ -76,19 +76,19 @@ impl<'a> Shell<'a> {
     ) -> Result<Self, Failure> {
         let server = if args.write {
             // A replica, or a read-only primary: statements that change only this server can run there.
-            let data = place.server(args, Effect::Data);
-            data.or_else(|refused| place.server(args, Effect::Server).map_err(|_| refused))?
+            let data = place.server(args, SqlEffect::Data);
+            data.or_else(|refused| place.server(args, SqlEffect::Server).map_err(|_| refused))?
         } else {
-            place.server(args, Effect::Reads)?
+            place.server(args, SqlEffect::Reads)?
         };
         note(&server, printer);
         let effect = server.effect;
         let pod = server.pod.name.clone();
         let running = Running::open(place, server, args, request.pod_timeout).await?;
         let mode = match effect {
-            Effect::Reads => "read-only: --write allows changes",
-            Effect::Server => "--write: statements may change settings and replication of this server, but no data",
-            Effect::Data => "--write: statements may change data",
+            SqlEffect::Reads => "read-only: --write allows changes",
+            SqlEffect::Server => "--write: statements may change settings and replication of this server, but no data",
+            SqlEffect::Data => "--write: statements may change data",
         };
         let version = running.standing.version.split('-').next().unwrap_or_default();
         printer.remark(&format!("MariaDB {version}, {mode}; \\h for help, \\q to quit"));
@@ -109,11 +109,11 @@ impl<'a> Shell<'a> {
                     self.typed.clear();
                 }
                 Typed::Line(line) => match read(&self.typed, &line) {
-                    Input::Leave => return,
-                    Input::Help => HELP.lines().for_each(|line| printer.remark(line)),
-                    Input::Nothing => {}
-                    Input::Clear => self.typed.clear(),
-                    Input::Text(text) => {
+                    ShellInput::Leave => return,
+                    ShellInput::Help => HELP.lines().for_each(|line| printer.remark(line)),
+                    ShellInput::Nothing => {}
+                    ShellInput::Clear => self.typed.clear(),
+                    ShellInput::Text(text) => {
                         self.typed.push_str(&text);
                         self.run_what_is_whole(interrupts, printer).await;
                     }
@@ -170,9 +170,9 @@ impl<'a> Shell<'a> {
             None => self.connect_again().await?,
         };
         let allowed = match self.effect {
-            Effect::Reads => refuse_writing(statement, running.standing.quoting),
-            Effect::Server => refuse_data(statement, running.standing.quoting),
-            Effect::Data => Ok(()),
+            SqlEffect::Reads => refuse_writing(statement, running.standing.quoting),
+            SqlEffect::Server => refuse_data(statement, running.standing.quoting),
+            SqlEffect::Data => Ok(()),
         };
         if let Err(refusal) = allowed {
             self.running = Some(running);
@@ -183,7 +183,7 @@ impl<'a> Shell<'a> {
         let ended = running.one(statement, interrupts, &mut out).await;
         drop(out);
         match ended {
-            Ok(Ended::Done(done)) => {
+            Ok(StatementEnd::Done(done)) => {
                 self.database.clone_from(&done.now.database);
                 self.running = Some(running);
                 match done.error {
@@ -191,7 +191,7 @@ impl<'a> Shell<'a> {
                     None => printer.remark(&format!("{:.3} s", began.elapsed().as_secs_f64())),
                 }
             }
-            Ok(Ended::NoReader) => {}
+            Ok(StatementEnd::NoReader) => {}
             Err(failure) => {
                 // After a statement was stopped, the session continues.
                 self.running = Some(running).filter(Running::in_step);
@@ -202,7 +202,7 @@ impl<'a> Shell<'a> {
     }
 
     async fn connect_again(&self) -> Result<Running<'a>, Failure> {
-        let server = Server { pod: self.place.pod(self.pod.clone()), role: Role::Named, effect: self.effect };
+        let server = SqlServer { pod: self.place.pod(self.pod.clone()), role: ChosenRole::Named, effect: self.effect };
         Running::open(self.place, server, self.args, self.request.pod_timeout).await
     }
 }

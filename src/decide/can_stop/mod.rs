@@ -23,7 +23,7 @@ use super::settled::settled;
 
 /// What is to stop of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stop {
+pub struct StopScope {
     pub ordinals: BTreeSet<Ordinal>,
     /// Their nodes stop, too: volumes on local disks are unavailable, and lost if the node does not return.
     pub nodes: bool,
@@ -55,7 +55,7 @@ pub enum Load {
 
 /// Optional information about the pods. Without it there are fewer notes, but the answer is the same.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Beside {
+pub struct PodContext {
     pub budgets: Fact<Vec<Budget>>,
     /// Of the PVCs of the pods that are to stop.
     pub volumes: Fact<Vec<LocalVolume>>,
@@ -87,12 +87,12 @@ pub enum Weight {
 
 /// One reason, as a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reason {
+pub struct StopReason {
     pub weight: Weight,
     pub text: String,
 }
 
-impl Reason {
+impl StopReason {
     fn against(text: impl Into<String>) -> Self {
         Self { weight: Weight::Against, text: text.into() }
     }
@@ -108,14 +108,14 @@ impl Reason {
 
 /// The decision about one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Decision {
+pub struct StopDecision {
     /// About the whole cluster.
-    pub whole: Vec<Reason>,
+    pub whole: Vec<StopReason>,
     /// About each pod that is to stop.
-    pub pods: BTreeMap<Ordinal, Vec<Reason>>,
+    pub pods: BTreeMap<Ordinal, Vec<StopReason>>,
 }
 
-impl Decision {
+impl StopDecision {
     /// Yes only if nothing speaks against it, and every required fact is known.
     #[must_use]
     pub fn answer(&self) -> Answer {
@@ -129,7 +129,7 @@ impl Decision {
     }
 }
 
-fn answer<'a>(reasons: impl Iterator<Item = &'a Reason>) -> Answer {
+fn answer<'a>(reasons: impl Iterator<Item = &'a StopReason>) -> Answer {
     match reasons.map(|reason| reason.weight).max() {
         Some(Weight::Against) => Answer::No,
         Some(Weight::Unknown) => Answer::Unknown,
@@ -139,12 +139,13 @@ fn answer<'a>(reasons: impl Iterator<Item = &'a Reason>) -> Answer {
 
 /// Decides by one check. A yes requires a second one: see [`confirmed`].
 #[must_use]
-pub fn can_stop(seen: &Snapshot, stop: &Stop, beside: &Beside) -> Decision {
+pub fn can_stop(seen: &Snapshot, stop: &StopScope, beside: &PodContext) -> StopDecision {
     let case = Case::new(seen, stop);
-    let mut decision = Decision { whole: Vec::new(), pods: stop.ordinals.iter().map(|ordinal| (*ordinal, Vec::new())).collect() };
+    let mut decision =
+        StopDecision { whole: Vec::new(), pods: stop.ordinals.iter().map(|ordinal| (*ordinal, Vec::new())).collect() };
     if case.running.is_empty() {
         for (ordinal, reasons) in &mut decision.pods {
-            reasons.push(Reason::note("it is already down: stopping it changes nothing"));
+            reasons.push(StopReason::note("it is already down: stopping it changes nothing"));
             reasons.extend(doomed_claim(seen, *ordinal));
         }
         return decision;
@@ -154,18 +155,18 @@ pub fn can_stop(seen: &Snapshot, stop: &Stop, beside: &Beside) -> Decision {
         Topology::Galera => galera::decide(&case, &mut decision),
         Topology::Replication { primary } => replication::decide(&case, primary, &mut decision),
         Topology::Single => {
-            decision.whole.push(Reason::against("it is the only server: while it is down, clients cannot connect"));
+            decision.whole.push(StopReason::against("it is the only server: while it is down, clients cannot connect"));
         }
         Topology::Independent => {
-            decision.whole.push(Reason::against("the servers do not replicate: no other server has the data of this one"));
+            decision.whole.push(StopReason::against("the servers do not replicate: no other server has the data of this one"));
         }
         Topology::Unknown { .. } => {
-            decision.whole.push(Reason::unknown("too few servers respond to tell what kind of cluster this is"));
+            decision.whole.push(StopReason::unknown("too few servers respond to tell what kind of cluster this is"));
         }
     }
     for (ordinal, reasons) in &mut decision.pods {
         if !case.running.contains(ordinal) {
-            reasons.push(Reason::note("it is already down: stopping it changes nothing"));
+            reasons.push(StopReason::note("it is already down: stopping it changes nothing"));
         } else {
             reasons.extend(volume(&case, *ordinal, beside));
             reasons.extend(switches(seen, *ordinal));
@@ -178,14 +179,16 @@ pub fn can_stop(seen: &Snapshot, stop: &Stop, beside: &Beside) -> Decision {
 
 /// Decides by two checks at least eight seconds apart (safety G1, D7): both must allow it, and nothing may have changed.
 #[must_use]
-pub fn confirmed(first: &Snapshot, second: &Snapshot, stop: &Stop, beside: &Beside) -> Decision {
+pub fn confirmed(first: &Snapshot, second: &Snapshot, stop: &StopScope, beside: &PodContext) -> StopDecision {
     let mut decision = can_stop(second, stop, beside);
     let before = can_stop(first, stop, beside);
-    let spoke = |reason: &Reason| reason.weight == Weight::Against;
+    let spoke = |reason: &StopReason| reason.weight == Weight::Against;
     decision.whole.extend(before.whole.into_iter().chain(before.pods.into_values().flatten()).filter(spoke));
     let settlement = settled(first, second);
-    decision.whole.extend(settlement.too_soon.map(Reason::unknown));
-    decision.whole.extend(settlement.moved.into_iter().map(|moved| Reason::against(format!("the cluster is changing: {moved}"))));
+    decision.whole.extend(settlement.too_soon.map(StopReason::unknown));
+    decision
+        .whole
+        .extend(settlement.moved.into_iter().map(|moved| StopReason::against(format!("the cluster is changing: {moved}"))));
     decision.whole.extend(galera::reach_in_time(first, second, stop));
     let mut seen = BTreeSet::new();
     decision.whole.retain(|reason| seen.insert(reason.text.clone()));
@@ -195,7 +198,7 @@ pub fn confirmed(first: &Snapshot, second: &Snapshot, stop: &Stop, beside: &Besi
 /// One check of the cluster, and what follows from it before any rule.
 struct Case<'a> {
     seen: &'a Snapshot,
-    stop: &'a Stop,
+    stop: &'a StopScope,
     topology: Topology,
     groups: Groups,
     /// The pods to stop in which a server runs, or may run.
@@ -203,7 +206,7 @@ struct Case<'a> {
 }
 
 impl<'a> Case<'a> {
-    fn new(seen: &'a Snapshot, stop: &'a Stop) -> Self {
+    fn new(seen: &'a Snapshot, stop: &'a StopScope) -> Self {
         let running = stop.ordinals.iter().copied().filter(|ordinal| standing(seen, *ordinal) != Standing::Down).collect();
         Self { seen, stop, topology: Topology::of(seen), groups: Groups::of(seen), running }
     }
@@ -228,13 +231,13 @@ impl<'a> Case<'a> {
 }
 
 /// The controller is restarting pods itself: the next one may be one of the others.
-fn rollout(seen: &Snapshot) -> Option<Reason> {
+fn rollout(seen: &Snapshot) -> Option<StopReason> {
     let set = &seen.objects.stateful_set;
     if set.deletion.is_some() {
-        return Some(Reason::against("the StatefulSet is being deleted"));
+        return Some(StopReason::against("the StatefulSet is being deleted"));
     }
     if set.observed_generation < set.generation {
-        return Some(Reason::against("the StatefulSet controller has not processed the last change yet"));
+        return Some(StopReason::against("the StatefulSet controller has not processed the last change yet"));
     }
     let UpdateStrategy::RollingUpdate { partition } = set.update_strategy else { return None };
     let due = |(ordinal, member): (Ordinal, &Member)| {
@@ -242,14 +245,14 @@ fn rollout(seen: &Snapshot) -> Option<Reason> {
         (old && ordinal.0 >= set.start.saturating_add(partition)).then(|| seen.pod_name(ordinal))
     };
     let due: Vec<String> = seen.expected().filter_map(due).collect();
-    (!due.is_empty()).then(|| Reason::against(format!("a rollout is in progress, and will restart {}", due.join(", "))))
+    (!due.is_empty()).then(|| StopReason::against(format!("a rollout is in progress, and will restart {}", due.join(", "))))
 }
 
 /// Where its data is stored.
-fn volume(case: &Case, ordinal: Ordinal, beside: &Beside) -> Vec<Reason> {
+fn volume(case: &Case, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason> {
     let (seen, mut reasons) = (case.seen, Vec::new());
     let lost = seen.lost_with_pod(ordinal);
-    reasons.extend(lost.map(|folder| Reason::against(format!("its {} is on {}", folder.contents, folder.medium))));
+    reasons.extend(lost.map(|folder| StopReason::against(format!("its {} is on {}", folder.contents, folder.medium))));
     let Some(pod) = case.pod(ordinal) else { return reasons };
     let claims = seen.objects.claims.known().into_iter().flatten().filter(|claim| pod.claims.contains(&claim.name));
     let volumes: BTreeSet<&String> = claims.filter_map(|claim| claim.volume.as_ref()).collect();
@@ -259,60 +262,60 @@ fn volume(case: &Case, ordinal: Ordinal, beside: &Beside) -> Vec<Reason> {
             let node = pod.node.as_deref().unwrap_or("its node");
             reasons.extend(local.map(|volume| {
                 let (name, kind) = (&volume.name, &volume.kind);
-                Reason::note(if case.stop.nodes {
+                StopReason::note(if case.stop.nodes {
                     format!("its volume {name} ({kind}) is on {node}: if the node does not return, this copy is lost")
                 } else {
                     format!("its volume {name} ({kind}) is on {node}: the pod can run only there")
                 })
             }));
         }
-        Fact::Unknown(why) => reasons.push(Reason::note(format!("? whether its volume exists only on its node: {why}"))),
+        Fact::Unknown(why) => reasons.push(StopReason::note(format!("? whether its volume exists only on its node: {why}"))),
     }
     let cordoned =
         seen.objects.nodes.known().into_iter().flatten().find(|node| Some(&node.name) == pod.node.as_ref() && node.cordoned);
-    reasons.extend(cordoned.map(|node| Reason::note(format!("{} is cordoned: the pod cannot return to it now", node.name))));
+    reasons.extend(cordoned.map(|node| StopReason::note(format!("{} is cordoned: the pod cannot return to it now", node.name))));
     reasons
 }
 
 /// A PVC that is deleted as soon as its pod stops (safety B11).
-fn doomed_claim(seen: &Snapshot, ordinal: Ordinal) -> Option<Reason> {
+fn doomed_claim(seen: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
     let pod = seen.members.get(&ordinal)?.pod.as_ref()?;
     let claims = seen.objects.claims.known().ok()?;
     let doomed = claims.iter().find(|claim| pod.claims.contains(&claim.name) && claim.deletion.is_some())?;
-    Some(Reason::against(format!("its PVC {} is being deleted: the data is deleted when the pod stops", doomed.name)))
+    Some(StopReason::against(format!("its PVC {} is being deleted: the data is deleted when the pod stops", doomed.name)))
 }
 
 /// A switch that makes the next start of this pod bootstrap a cluster of its own.
-fn switches(seen: &Snapshot, ordinal: Ordinal) -> Option<Reason> {
+fn switches(seen: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
     let files = seen.members.get(&ordinal)?.files.known().ok();
     // The running server's own flag was its start script's choice for that start; what is in files and template counts next time.
     let lasting = |switch: &&String| !switch.starts_with("flag ");
     let own = files.into_iter().flat_map(|disk| &disk.bootstrap_switches).filter(lasting);
     let switch = own.chain(&seen.objects.stateful_set.layout.bootstrap_switches).next()?;
-    Some(Reason::against(format!("its next start would bootstrap a cluster of its own ({switch})")))
+    Some(StopReason::against(format!("its next start would bootstrap a cluster of its own ({switch})")))
 }
 
-fn budgets(seen: &Snapshot, ordinal: Ordinal, beside: &Beside) -> Vec<Reason> {
+fn budgets(seen: &Snapshot, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason> {
     let name = seen.pod_name(ordinal);
     let budgets = match &beside.budgets {
         Fact::Known(budgets) => budgets,
-        Fact::Unknown(why) => return vec![Reason::note(format!("? whether a PodDisruptionBudget allows it: {why}"))],
+        Fact::Unknown(why) => return vec![StopReason::note(format!("? whether a PodDisruptionBudget allows it: {why}"))],
     };
     let own: Vec<&Budget> =
         budgets.iter().filter(|budget| budget.namespace == seen.target.namespace && budget.pods.contains(&name)).collect();
     let told = |budget: &&Budget| match (budget.current, budget.allowed) {
-        (true, 0) => Some(Reason::against(format!("PodDisruptionBudget {} allows no disruption now", budget.name))),
+        (true, 0) => Some(StopReason::against(format!("PodDisruptionBudget {} allows no disruption now", budget.name))),
         (true, _) => None,
         (false, _) => {
-            Some(Reason::note(format!("? PodDisruptionBudget {} was changed and has not been evaluated yet", budget.name)))
+            Some(StopReason::note(format!("? PodDisruptionBudget {} was changed and has not been evaluated yet", budget.name)))
         }
     };
     if own.is_empty() {
-        return vec![Reason::note("no PodDisruptionBudget selects it: Kubernetes would evict it at any time")];
+        return vec![StopReason::note("no PodDisruptionBudget selects it: Kubernetes would evict it at any time")];
     }
     let several = (own.len() > 1).then(|| {
         let names: Vec<&str> = own.iter().map(|budget| budget.name.as_str()).collect();
-        Reason::against(format!(
+        StopReason::against(format!(
             "several PodDisruptionBudgets select it ({}): Kubernetes does not evict such a pod, and a drain fails",
             names.join(", ")
         ))

@@ -6,17 +6,17 @@ use crate::model::server::Server;
 use crate::model::source::{Source, replicas_elsewhere, source_of};
 use crate::model::topology::Primary;
 
-use super::{Case, Decision, Leave, Reason, Standing, standing};
+use super::{Case, Leave, Standing, StopDecision, StopReason, standing};
 
-pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut Decision) {
+pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut StopDecision) {
     let primary = match primary {
         Primary::Pod(primary) => Some(*primary),
         Primary::Outside { host, port } => {
-            decision.whole.push(Reason::note(format!("the primary is {host}:{port}, outside of this StatefulSet")));
+            decision.whole.push(StopReason::note(format!("the primary is {host}:{port}, outside of this StatefulSet")));
             None
         }
         Primary::Several(_) | Primary::Unclear => {
-            decision.whole.push(Reason::unknown("it is unknown which server is the primary"));
+            decision.whole.push(StopReason::unknown("it is unknown which server is the primary"));
             for ordinal in &case.running {
                 decision.pods.entry(*ordinal).or_default().extend(depending(case, *ordinal));
             }
@@ -24,7 +24,7 @@ pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut Decision) {
         }
     };
     let unseen = case.seen.members.keys().filter_map(|ordinal| match standing(case.seen, *ordinal) {
-        Standing::Unseen(why) => Some(Reason::unknown(format!("{} could not be queried: {why}", case.name(*ordinal)))),
+        Standing::Unseen(why) => Some(StopReason::unknown(format!("{} could not be queried: {why}", case.name(*ordinal)))),
         _ => None,
     });
     decision.whole.extend(unseen);
@@ -40,43 +40,46 @@ pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut Decision) {
     for ordinal in &case.running {
         let reasons = decision.pods.entry(*ordinal).or_default();
         if Some(*ordinal) == primary {
-            reasons
-                .push(Reason::against("it is the primary: make another server the primary first (`kubectl mariadb switchover`)"));
+            reasons.push(StopReason::against(
+                "it is the primary: make another server the primary first (`kubectl mariadb switchover`)",
+            ));
             continue;
         }
         reasons.extend(depending(case, *ordinal));
         if let Some(primary) = down {
-            reasons
-                .push(Reason::against(format!("the primary {} does not run: this may be the newest copy", case.name(primary))));
+            reasons.push(StopReason::against(format!(
+                "the primary {} does not run: this may be the newest copy",
+                case.name(primary)
+            )));
         }
         let own = server(case, *ordinal);
         if own.is_some_and(|server| !server.read_only) {
             reasons.push(if own.is_some_and(follows) {
-                Reason::note("it is writable: writes of clients there reach no other server, and fail while it is down")
+                StopReason::note("it is writable: writes of clients there reach no other server, and fail while it is down")
             } else {
-                Reason::against("it accepts writes and replicates from no other server: it may be a primary itself")
+                StopReason::against("it accepts writes and replicates from no other server: it may be a primary itself")
             });
         }
         match (own.is_some_and(follows), following, others.is_empty()) {
             (true, 0, false) => {
-                reasons.push(Reason::against(
+                reasons.push(StopReason::against(
                     "no other replica replicates from the primary: without this one, the primary has the only good copy",
                 ));
             }
             (true, 0, true) if case.stop.nodes && stopping > 1 => {
-                reasons.push(Reason::against("all replicas would stop: without them, the primary has the only copy"));
+                reasons.push(StopReason::against("all replicas would stop: without them, the primary has the only copy"));
             }
-            (true, 0, true) => reasons.push(Reason::note("until it is back, the primary has the only copy")),
+            (true, 0, true) => reasons.push(StopReason::note("until it is back, the primary has the only copy")),
             (true, ..) => {}
             (false, ..) => {
-                reasons.push(Reason::note("it does not replicate from the primary now: find out why before you restart it"));
+                reasons.push(StopReason::note("it does not replicate from the primary now: find out why before you restart it"));
             }
         }
     }
 }
 
 /// Servers that replicate from this one, in this StatefulSet and elsewhere.
-fn depending(case: &Case, ordinal: Ordinal) -> Vec<Reason> {
+fn depending(case: &Case, ordinal: Ordinal) -> Vec<StopReason> {
     let from_it = |other: Ordinal, server: &Server| {
         server.channels.iter().any(|channel| source_of(case.seen, other, channel) == Source::Pod(ordinal))
     };
@@ -85,7 +88,7 @@ fn depending(case: &Case, ordinal: Ordinal) -> Vec<Reason> {
     let own = (!names.is_empty()).then(|| {
         let verb = if names.len() == 1 { "replicates" } else { "replicate" };
         let text = format!("{} {verb} from it", names.join(" and "));
-        if case.stop.leave == Leave::ToReturn { Reason::note(text) } else { Reason::against(text) }
+        if case.stop.leave == Leave::ToReturn { StopReason::note(text) } else { StopReason::against(text) }
     });
     let elsewhere = match replicas_elsewhere(case.seen, ordinal) {
         0 => None,
@@ -94,7 +97,7 @@ fn depending(case: &Case, ordinal: Ordinal) -> Vec<Reason> {
     };
     // Servers that replicate from a replica wait for it; clients do not.
     let is_replica = server(case, ordinal).is_some_and(|server| !server.channels.is_empty());
-    let elsewhere = elsewhere.map(|text| if is_replica { Reason::note(text) } else { Reason::against(text) });
+    let elsewhere = elsewhere.map(|text| if is_replica { StopReason::note(text) } else { StopReason::against(text) });
     own.into_iter().chain(elsewhere).collect()
 }
 

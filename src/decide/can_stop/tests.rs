@@ -12,22 +12,27 @@ use crate::model::testing::{
 };
 use crate::model::wsrep::LocalState;
 
-fn pods(ordinals: &[u32]) -> Stop {
-    Stop { ordinals: ordinals.iter().copied().map(Ordinal).collect(), nodes: false, load: Load::Quiet, leave: Leave::EitherWay }
+fn pods(ordinals: &[u32]) -> StopScope {
+    StopScope {
+        ordinals: ordinals.iter().copied().map(Ordinal).collect(),
+        nodes: false,
+        load: Load::Quiet,
+        leave: Leave::EitherWay,
+    }
 }
 
-fn nothing() -> Beside {
-    Beside { budgets: Fact::Known(Vec::new()), volumes: Fact::Known(Vec::new()) }
+fn nothing() -> PodContext {
+    PodContext { budgets: Fact::Known(Vec::new()), volumes: Fact::Known(Vec::new()) }
 }
 
-fn budget(allowed: u32) -> Beside {
+fn budget(allowed: u32) -> PodContext {
     let pods = (0..3).map(|ordinal| format!("db-{ordinal}")).collect();
     let budget = Budget { name: "db".into(), namespace: "shop".into(), allowed, current: true, pods };
-    Beside { budgets: Fact::Known(vec![budget]), ..nothing() }
+    PodContext { budgets: Fact::Known(vec![budget]), ..nothing() }
 }
 
 /// The reasons for the answer, in one line.
-fn decided(seen: &Snapshot, stop: &Stop, beside: &Beside) -> (Answer, String) {
+fn decided(seen: &Snapshot, stop: &StopScope, beside: &PodContext) -> (Answer, String) {
     let decision = can_stop(seen, stop, beside);
     let weight = match decision.answer() {
         Answer::Yes => Weight::Note,
@@ -39,7 +44,7 @@ fn decided(seen: &Snapshot, stop: &Stop, beside: &Beside) -> (Answer, String) {
     (decision.answer(), texts.join("; "))
 }
 
-fn refused(seen: &Snapshot, stop: &Stop) -> String {
+fn refused(seen: &Snapshot, stop: &StopScope) -> String {
     let (answer, text) = decided(seen, stop, &nothing());
     assert_eq!(answer, Answer::No, "{text}");
     text
@@ -153,7 +158,7 @@ fn a_missing_fact_prevents_a_yes_unless_it_is_optional() {
         "{text}"
     );
     let why = || Why::Forbidden("list poddisruptionbudgets.policy in namespace shop".into());
-    let beside = Beside { budgets: Fact::Unknown(why()), volumes: Fact::Unknown(why()) };
+    let beside = PodContext { budgets: Fact::Unknown(why()), volumes: Fact::Unknown(why()) };
     let (answer, text) = decided(&healthy_galera(), &pods(&[1]), &beside);
     assert_eq!(answer, Answer::Yes);
     assert!(text.contains("? whether a PodDisruptionBudget allows it: you may not list"), "{text}");
@@ -182,7 +187,7 @@ fn replication_keeps_its_primary_and_its_sources() {
     let mut chain = healthy_replication();
     server_of(&mut chain, 2).channels = vec![channel(1, "0-10-3514")];
     assert_eq!(refused(&chain, &pods(&[1])), "db-2 replicates from it");
-    let restart = Stop { leave: Leave::ToReturn, ..pods(&[1]) };
+    let restart = StopScope { leave: Leave::ToReturn, ..pods(&[1]) };
     assert_eq!(decided(&chain, &restart, &nothing()).0, Answer::Yes);
     let mut last = healthy_replication();
     server_of(&mut last, 2).channels[0].sql_running = false;
@@ -219,9 +224,9 @@ fn a_writable_replica_may_stop() {
 #[test]
 fn a_local_volume_is_reported_and_may_be_lost_with_its_node() {
     let volumes = Fact::Known(vec![LocalVolume { name: "pv-1".into(), kind: "local".into(), nodes: Vec::new() }]);
-    let beside = Beside { volumes, ..budget(1) };
+    let beside = PodContext { volumes, ..budget(1) };
     let (_, pod) = decided(&healthy_galera(), &pods(&[1]), &beside);
-    let (_, node) = decided(&healthy_galera(), &Stop { nodes: true, ..pods(&[1]) }, &beside);
+    let (_, node) = decided(&healthy_galera(), &StopScope { nodes: true, ..pods(&[1]) }, &beside);
     assert_eq!(pod, "its volume pv-1 (local) is on node-1: the pod can run only there");
     assert_eq!(node, "its volume pv-1 (local) is on node-1: if the node does not return, this copy is lost");
 }
@@ -290,7 +295,7 @@ fn a_bootstrap_in_the_past_is_no_reason() {
 proptest! {
     #[test]
     fn after_a_yes_the_others_have_the_majority_and_a_synced_donor((seen, stop) in worlds(), nodes: bool) {
-        let stop = Stop { ordinals: stop.into_iter().map(Ordinal).collect(), nodes, load: Load::Quiet, leave: Leave::EitherWay };
+        let stop = StopScope { ordinals: stop.into_iter().map(Ordinal).collect(), nodes, load: Load::Quiet, leave: Leave::EitherWay };
         if can_stop(&seen, &stop, &nothing()).answer() == Answer::Yes {
             let groups = Groups::of(&seen);
             let primaries: Vec<_> = groups.primaries().collect();

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use crate::decide::exit::Standing;
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::folders::is_below;
 use crate::model::kubernetes::Layout;
@@ -25,7 +25,7 @@ pub struct Candidate {
     /// Position recovery in a helper pod was tried.
     pub recovery_tried: bool,
     /// What would be lost if it were chosen. Also empty if it can never be chosen.
-    pub losses: Vec<Loss>,
+    pub losses: Vec<CandidateLoss>,
 }
 
 /// What is known about a position.
@@ -43,11 +43,11 @@ pub enum ReportedPosition {
 pub struct At {
     pub uuid: Uuid,
     pub seqno: u64,
-    pub from: Source,
+    pub from: PositionSource,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
+pub enum PositionSource {
     /// The running server.
     Sql,
     /// `grastate.dat` after a graceful shutdown.
@@ -89,7 +89,7 @@ pub enum Bar {
 
 /// What is lost if one candidate is chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Loss {
+pub enum CandidateLoss {
     /// Write sets `from..=to`, which only these members have. This is an upper bound: changes of the membership also have numbers.
     WriteSets { of: BTreeSet<Ordinal>, from: u64, to: u64 },
     /// All data that these members have under another state UUID.
@@ -170,7 +170,7 @@ pub(super) fn of(layout: &Layout, member: &Member, standing: Standing<'_>, recov
 fn misplaced(layout: &Layout, disk: &Disk) -> Option<Why> {
     let on_a_mount = layout.mounts.iter().any(|mount| is_below(&disk.datadir, &mount.path));
     let text = || format!("the data directory {} is on no volume of the pod", disk.datadir);
-    (disk.process == Process::None && !on_a_mount).then(|| Why::Failed(text()))
+    (disk.process == ServerProcess::None && !on_a_mount).then(|| Why::Failed(text()))
 }
 
 /// In this order: the server, a recovery just made, the file after a graceful shutdown, the recovery of the last start.
@@ -182,26 +182,26 @@ fn position(
 ) -> ReportedPosition {
     let status = galera.map(|galera| &galera.status).filter(|status| !status.local_state_uuid.is_nil());
     if let Some((uuid, seqno)) = status.and_then(|status| Some((status.local_state_uuid, status.last_committed?))) {
-        return ReportedPosition::At(At { uuid, seqno, from: Source::Sql });
+        return ReportedPosition::At(At { uuid, seqno, from: PositionSource::Sql });
     }
     if galera.is_some() {
         return ReportedPosition::Unknown("its server reports no position".to_owned());
     }
     let helper = recovered.filter(|recovered| recovered.by == RecoveredBy::Helper);
     if let Some(recovered) = helper {
-        return recovery(recovered, Source::Recovery);
+        return recovery(recovered, PositionSource::Recovery);
     }
     let Some(disk) = disk else { return ReportedPosition::Unknown("its files could not be read".to_owned()) };
     if let Some((uuid, seqno)) = clean(disk) {
-        return ReportedPosition::At(At { uuid, seqno, from: Source::Grastate });
+        return ReportedPosition::At(At { uuid, seqno, from: PositionSource::Grastate });
     }
-    match recovered.map(|recovered| recovery(recovered, Source::StartLog)) {
+    match recovered.map(|recovered| recovery(recovered, PositionSource::StartLog)) {
         Some(told @ ReportedPosition::At(_)) => told,
         _ => ReportedPosition::Unknown(why_unknown(disk, standing)),
     }
 }
 
-fn recovery(recovered: &Recovered, from: Source) -> ReportedPosition {
+fn recovery(recovered: &Recovered, from: PositionSource) -> ReportedPosition {
     match &recovered.position {
         Fact::Unknown(why) => ReportedPosition::Unknown(why.to_string()),
         Fact::Known(found) => match (found.known(), found.seqno) {
@@ -217,17 +217,17 @@ fn recovery(recovered: &Recovered, from: Source) -> ReportedPosition {
 /// The position that a server saved in a graceful shutdown. One that was killed while Galera was paused has also saved a seqno, but still
 /// has its view file. Its seqno is wrong: in a trial, trusting it lost four acknowledged rows.
 fn clean(disk: &Disk) -> Option<(Uuid, u64)> {
-    let state = disk.grastate.parsed().filter(|_| disk.gvwstate == StateFile::Absent && disk.process == Process::None)?;
+    let state = disk.grastate.parsed().filter(|_| disk.gvwstate == StateFile::Absent && disk.process == ServerProcess::None)?;
     state.seqno.filter(|_| !state.uuid.is_nil()).map(|seqno| (state.uuid, seqno))
 }
 
 fn why_unknown(disk: &Disk, standing: Standing<'_>) -> String {
     let seqno = disk.grastate.parsed().and_then(|state| state.seqno);
     let why = match (&disk.process, seqno) {
-        (Process::Running { .. }, _) if standing == Standing::Quiet => "its server runs and takes no statements",
-        (Process::Running { .. }, _) => "its server runs",
-        (Process::None, Some(_)) => "it has a seqno, and gvwstate.dat shows that its server did not stop cleanly",
-        (Process::None, None) => "no position was saved (seqno -1): the server was killed, or a later start failed",
+        (ServerProcess::Running { .. }, _) if standing == Standing::Quiet => "its server runs and takes no statements",
+        (ServerProcess::Running { .. }, _) => "its server runs",
+        (ServerProcess::None, Some(_)) => "it has a seqno, and gvwstate.dat shows that its server did not stop cleanly",
+        (ServerProcess::None, None) => "no position was saved (seqno -1): the server was killed, or a later start failed",
     };
     why.to_owned()
 }
@@ -261,7 +261,7 @@ fn safe(disk: &Disk) -> bool {
 }
 
 /// What the others have and `chosen` lacks.
-pub(super) fn losses(chosen: Ordinal, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<Loss> {
+pub(super) fn losses(chosen: Ordinal, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<CandidateLoss> {
     let Some(own) = candidates.get(&chosen).filter(|own| own.trust == Trust::Whole) else { return Vec::new() };
     let others = || candidates.iter().filter(|(ordinal, other)| **ordinal != chosen && other.counts());
     let mut losses = Vec::new();
@@ -271,7 +271,7 @@ pub(super) fn losses(chosen: Ordinal, candidates: &BTreeMap<Ordinal, Candidate>)
             erased.entry(*uuid).or_default().insert(*ordinal);
         }
     }
-    losses.extend(erased.into_iter().map(|(uuid, of)| Loss::History { uuid, of }));
+    losses.extend(erased.into_iter().map(|(uuid, of)| CandidateLoss::History { uuid, of }));
     if let Some(at) = own.at() {
         let ahead: BTreeMap<Ordinal, u64> = others()
             .filter_map(|(ordinal, other)| Some((*ordinal, other.at()?)))
@@ -279,14 +279,14 @@ pub(super) fn losses(chosen: Ordinal, candidates: &BTreeMap<Ordinal, Candidate>)
             .map(|(ordinal, other)| (ordinal, other.seqno))
             .collect();
         if let Some(to) = ahead.values().copied().max() {
-            losses.push(Loss::WriteSets { of: ahead.into_keys().collect(), from: at.seqno + 1, to });
+            losses.push(CandidateLoss::WriteSets { of: ahead.into_keys().collect(), from: at.seqno + 1, to });
         }
     }
     // If its own position is unknown, it is unknown what the others have more than it.
     let unknown = others().filter(|(_, other)| other.hides() || (own.at().is_none() && !other.histories.is_empty()));
     let of: BTreeSet<Ordinal> = unknown.map(|(ordinal, _)| *ordinal).collect();
     if !of.is_empty() {
-        losses.push(Loss::Unknown { of });
+        losses.push(CandidateLoss::Unknown { of });
     }
     losses
 }

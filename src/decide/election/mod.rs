@@ -16,14 +16,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use crate::decide::exit::{Standing, standing};
-use crate::model::disk::{Process, StateFile};
+use crate::model::disk::{ServerProcess, StateFile};
 use crate::model::fact::Why;
 use crate::model::galera::Groups;
 use crate::model::names::Ordinal;
 use crate::model::recovered::Recovered;
 use crate::model::snapshot::{Member, Snapshot};
 
-pub use candidate::{At, Bar, Candidate, Loss, ReportedPosition, Source, Trust};
+pub use candidate::{At, Bar, Candidate, CandidateLoss, PositionSource, ReportedPosition, Trust};
 pub use exit::exit;
 pub use operator::OperatorChoice;
 
@@ -31,24 +31,24 @@ pub use operator::OperatorChoice;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Election {
     pub candidates: BTreeMap<Ordinal, Candidate>,
-    pub outcome: Outcome,
+    pub outcome: ElectionOutcome,
     /// The member that mariadb-operator would start first, by the rules in its source code, whether it manages this cluster or not.
     pub operator: OperatorChoice,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Outcome {
+pub enum ElectionOutcome {
     /// These form a primary component. The others join them, and a bootstrap would create a second cluster (safety A1).
     NotNeeded { primary: BTreeSet<Ordinal> },
     /// Starting `ordinal` loses nothing that is known. `tied` are at the same position.
     Elected { ordinal: Ordinal, tied: BTreeSet<Ordinal> },
     /// None may be elected.
-    Refused(Vec<Reason>),
+    Refused(Vec<NoElectionReason>),
 }
 
 /// Why none may be elected.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Reason {
+pub enum NoElectionReason {
     /// It is not known which volumes exist.
     VolumesUnseen(Why),
     /// Servers run there, or may run, that do not respond: they may be a primary component.
@@ -77,7 +77,7 @@ pub fn elect(seen: &Snapshot, recovered: &BTreeMap<Ordinal, Recovered>) -> Elect
     if ended_in_ddl(seen, &candidates) {
         candidates.values_mut().for_each(|candidate| candidate.trust = Trust::Whole);
     }
-    let losses: BTreeMap<Ordinal, Vec<Loss>> =
+    let losses: BTreeMap<Ordinal, Vec<CandidateLoss>> =
         candidates.keys().map(|ordinal| (*ordinal, candidate::losses(*ordinal, &candidates))).collect();
     for (ordinal, losses) in losses {
         candidates.entry(ordinal).and_modify(|candidate| candidate.losses = losses);
@@ -97,14 +97,14 @@ fn ended_in_ddl(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> b
     are_all && !candidates.is_empty() && candidates.values().all(is_zero) && seen.members.values().all(was_killed)
 }
 
-fn outcome(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Outcome {
+fn outcome(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> ElectionOutcome {
     let primary: BTreeSet<Ordinal> = Groups::of(seen).primaries().flat_map(|component| &component.ordinals).copied().collect();
     if !primary.is_empty() {
-        return Outcome::NotNeeded { primary };
+        return ElectionOutcome::NotNeeded { primary };
     }
     let reasons = obstacles(seen, candidates);
     if !reasons.is_empty() {
-        return Outcome::Refused(reasons);
+        return ElectionOutcome::Refused(reasons);
     }
     let whole: BTreeMap<Ordinal, u64> =
         candidates.iter().filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.electable()?.seqno))).collect();
@@ -113,19 +113,19 @@ fn outcome(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Outcom
         whole.iter().filter(|(_, seqno)| Some(*seqno) == highest).map(|(ordinal, _)| *ordinal).collect()
     };
     let Some(ordinal) = best.iter().copied().min_by_key(|ordinal| preference(*ordinal, &candidates[ordinal])) else {
-        return Outcome::Refused(vec![Reason::NoneComplete]);
+        return ElectionOutcome::Refused(vec![NoElectionReason::NoneComplete]);
     };
     if let Some(ahead) = distrusted_ahead(candidates, ordinal, whole[&ordinal]) {
-        return Outcome::Refused(vec![ahead]);
+        return ElectionOutcome::Refused(vec![ahead]);
     }
-    Outcome::Elected { ordinal, tied: best.into_iter().filter(|tied| *tied != ordinal).collect() }
+    ElectionOutcome::Elected { ordinal, tied: best.into_iter().filter(|tied| *tied != ordinal).collect() }
 }
 
 /// Everything that prevents an election because it is unknown or cannot be compared.
-fn obstacles(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<Reason> {
+fn obstacles(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<NoElectionReason> {
     let mut reasons = Vec::new();
     if let Err(why) = seen.objects.claims.known() {
-        reasons.push(Reason::VolumesUnseen(why.clone()));
+        reasons.push(NoElectionReason::VolumesUnseen(why.clone()));
     }
     let hidden: BTreeMap<Ordinal, Why> = seen
         .members
@@ -134,12 +134,12 @@ fn obstacles(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<
         .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().err()?.clone())))
         .collect();
     if !hidden.is_empty() {
-        reasons.push(Reason::MayBePrimary(hidden));
+        reasons.push(NoElectionReason::MayBePrimary(hidden));
     }
     let unread = unread(candidates);
     let all_read = unread.is_empty() && seen.objects.claims.known().is_ok();
     if !unread.is_empty() {
-        reasons.push(Reason::Unread(unread));
+        reasons.push(NoElectionReason::Unread(unread));
     }
     let mut histories: BTreeMap<Uuid, BTreeSet<Ordinal>> = BTreeMap::new();
     for (ordinal, candidate) in candidates {
@@ -148,10 +148,10 @@ fn obstacles(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<
         }
     }
     if histories.len() > 1 {
-        reasons.push(Reason::Histories(histories));
+        reasons.push(NoElectionReason::Histories(histories));
     }
     if all_read && candidates.values().all(|candidate| candidate.trust != Trust::Whole) {
-        reasons.push(Reason::NoneComplete);
+        reasons.push(NoElectionReason::NoneComplete);
         return reasons;
     }
     let unknown: BTreeSet<Ordinal> = candidates
@@ -160,7 +160,7 @@ fn obstacles(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<
         .map(|(ordinal, _)| *ordinal)
         .collect();
     if !unknown.is_empty() {
-        reasons.push(Reason::PositionUnknown(unknown));
+        reasons.push(NoElectionReason::PositionUnknown(unknown));
     }
     reasons
 }
@@ -173,7 +173,7 @@ fn unread(candidates: &BTreeMap<Ordinal, Candidate>) -> BTreeMap<Ordinal, Why> {
     candidates.iter().filter_map(|(ordinal, candidate)| Some((*ordinal, why(candidate)?))).collect()
 }
 
-fn distrusted_ahead(candidates: &BTreeMap<Ordinal, Candidate>, best: Ordinal, seqno: u64) -> Option<Reason> {
+fn distrusted_ahead(candidates: &BTreeMap<Ordinal, Candidate>, best: Ordinal, seqno: u64) -> Option<NoElectionReason> {
     let ahead: BTreeMap<Ordinal, u64> = candidates
         .iter()
         .filter(|(_, candidate)| candidate.counts())
@@ -181,12 +181,12 @@ fn distrusted_ahead(candidates: &BTreeMap<Ordinal, Candidate>, best: Ordinal, se
         .filter(|(_, other)| *other > seqno)
         .collect();
     let to = ahead.values().copied().max()?;
-    Some(Reason::DistrustedAhead { ordinals: ahead.into_keys().collect(), best, from: seqno + 1, to })
+    Some(NoElectionReason::DistrustedAhead { ordinals: ahead.into_keys().collect(), best, from: seqno + 1, to })
 }
 
 /// Among equals: first those that shut down gracefully, then the one that left last, then the lowest ordinal.
 fn preference(ordinal: Ordinal, candidate: &Candidate) -> (bool, bool, Ordinal) {
-    let clean = candidate.at().is_some_and(|at| at.from == Source::Grastate);
+    let clean = candidate.at().is_some_and(|at| at.from == PositionSource::Grastate);
     (!clean, !candidate.safe_to_bootstrap, ordinal)
 }
 
@@ -208,14 +208,14 @@ impl Election {
     /// or an empty directory (safety A4).
     #[must_use]
     pub fn to_recover(&self, seen: &Snapshot) -> BTreeSet<Ordinal> {
-        let Outcome::Refused(reasons) = &self.outcome else { return BTreeSet::new() };
+        let ElectionOutcome::Refused(reasons) = &self.outcome else { return BTreeSet::new() };
         let hidden = reasons.iter().find_map(|reason| match reason {
-            Reason::PositionUnknown(ordinals) => Some(ordinals),
+            NoElectionReason::PositionUnknown(ordinals) => Some(ordinals),
             _ => None,
         });
         let rests = |ordinal: &Ordinal| {
             let files = seen.members.get(ordinal).and_then(|member| member.files.known().ok());
-            files.is_some_and(|disk| disk.process == Process::None)
+            files.is_some_and(|disk| disk.process == ServerProcess::None)
         };
         let to_try = |ordinal: &&Ordinal| rests(ordinal) && !self.candidates[*ordinal].recovery_tried;
         hidden.into_iter().flatten().filter(to_try).copied().collect()

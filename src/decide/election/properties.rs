@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use super::*;
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::Fact;
 use crate::model::position::Position;
 use crate::model::recovered::RecoveredBy;
@@ -120,7 +120,8 @@ fn world(made: &[Made]) -> (Snapshot, BTreeMap<Ordinal, Recovered>) {
         }
         disk.transfer_markers = if made.markers { vec!["sst_in_progress".to_owned()] } else { Vec::new() };
         disk.initialised = made.initialised;
-        disk.process = if made.running { Process::Running { pid: 1, state: 'S', listening: vec![4567] } } else { Process::None };
+        disk.process =
+            if made.running { ServerProcess::Running { pid: 1, state: 'S', listening: vec![4567] } } else { ServerProcess::None };
         member.files = if made.readable { Fact::Known(disk) } else { Fact::Unknown(why) };
         let position = Position { uuid: made.uuid(), seqno: Some(made.seqno), gtid: None };
         let told = match made.recovered {
@@ -143,9 +144,9 @@ proptest! {
     fn no_choice_loses_a_known_row_mixes_histories_or_trusts_a_half_copy(made in proptest::collection::vec(made(), 1..5)) {
         let (seen, recovered) = world(&made);
         let election = elect(&seen, &recovered);
-        let Outcome::Elected { ordinal, tied } = &election.outcome else {
+        let ElectionOutcome::Elected { ordinal, tied } = &election.outcome else {
             // A refusal gives the reason, and what may be lost includes what is missing.
-            let refused = matches!(&election.outcome, Outcome::Refused(reasons) if !reasons.is_empty());
+            let refused = matches!(&election.outcome, ElectionOutcome::Refused(reasons) if !reasons.is_empty());
             prop_assert!(refused, "{election:#?}");
             return Ok(());
         };
@@ -188,7 +189,7 @@ proptest! {
         let (seen, recovered) = world(&made);
         let outcome = elect(&seen, &recovered).outcome;
         let highest = seqnos.iter().map(|(seqno, _)| *seqno).max().unwrap();
-        let Outcome::Elected { ordinal, tied } = outcome else { return Err(TestCaseError::fail(format!("{outcome:?}"))) };
+        let ElectionOutcome::Elected { ordinal, tied } = outcome else { return Err(TestCaseError::fail(format!("{outcome:?}"))) };
         prop_assert_eq!(made[ordinal.0 as usize].seqno, highest);
         prop_assert_eq!(tied.len() + 1, seqnos.iter().filter(|(seqno, _)| *seqno == highest).count());
     }

@@ -6,7 +6,7 @@ use crate::model::names::Ordinal;
 
 use super::containers::small;
 use super::manifest::without_token;
-use super::{Helper, Kind, Template};
+use super::{Helper, HelperKind, Template};
 
 /// Ends the pod some time after the last command in it: the program that needs it may have died.
 const STAND: &str = include_str!("stand.sh");
@@ -25,7 +25,7 @@ impl Template<'_> {
     /// Why it cannot be made, as one sentence.
     pub fn store(&self, mark: &str, claim: &str, writes: bool) -> Result<Helper, String> {
         let (volume, mount) = mounted(claim, writes);
-        let mut helper = self.standing((Kind::Store, mark), None, &[mount], &[volume], !writes)?;
+        let mut helper = self.standing((HelperKind::Store, mark), None, &[mount], &[volume], !writes)?;
         helper.claims = vec![(claim.to_owned(), writes)];
         Ok(helper)
     }
@@ -63,7 +63,7 @@ impl Template<'_> {
             volumes.push(volume);
             mounts.push(mount);
         }
-        let mut helper = self.standing((Kind::Drill, mark), image, &mounts, &volumes, false)?;
+        let mut helper = self.standing((HelperKind::Drill, mark), image, &mounts, &volumes, false)?;
         helper.claims = claim.map(|claim| (claim.to_owned(), false)).into_iter().collect();
         // A server in place of a small program. It must not displace other pods.
         let spec = &mut helper.job["spec"]["template"]["spec"];
@@ -82,7 +82,7 @@ impl Template<'_> {
     /// A helper that waits for commands by exec.
     fn standing(
         &self,
-        (kind, mark): (Kind, &str),
+        (kind, mark): (HelperKind, &str),
         image: Option<&str>,
         mounts: &[Value],
         volumes: &[Value],

@@ -9,7 +9,7 @@ use crate::model::names::Ordinal;
 
 use super::containers::{recoverer, small};
 use super::variables::{for_paths, name_as};
-use super::{Helper, Kind, StateChange};
+use super::{Helper, HelperKind, StateChange};
 
 /// The container of a helper pod that does the work.
 pub const CONTAINER: &str = "helper";
@@ -56,10 +56,10 @@ impl Template<'_> {
     ///
     /// # Errors
     /// Why it cannot be made, as one sentence.
-    pub fn helper(&self, ordinal: Ordinal, kind: Kind, pod: Option<&Pod>, datadir: Option<&str>) -> Result<Helper, String> {
+    pub fn helper(&self, ordinal: Ordinal, kind: HelperKind, pod: Option<&Pod>, datadir: Option<&str>) -> Result<Helper, String> {
         let database = self.database()?;
         let image = self.image(database, pod);
-        if kind == Kind::Recover {
+        if kind == HelperKind::Recover {
             let datadir = datadir.ok_or("its data directory was not found, and recovery would use another one")?;
             let initial = self.initial(database, data_volume(database, datadir));
             return self.assembled(ordinal, kind, pod, &image, recoverer(database, &image, datadir), &initial);
@@ -76,7 +76,7 @@ impl Template<'_> {
     pub fn writer(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str, change: &StateChange) -> Result<Helper, String> {
         let text = |state: &Option<Grastate>| state.as_ref().map(ToString::to_string).unwrap_or_default();
         let command = json!(["sh", "-c", WRITE, "write", datadir, text(&change.before), text(&change.after)]);
-        self.changer(ordinal, Kind::Write, pod, datadir, &command)
+        self.changer(ordinal, HelperKind::Write, pod, datadir, &command)
     }
 
     /// A helper that writes a `gvwstate.dat` that names only one member: with it, its server forms the primary component alone.
@@ -86,7 +86,7 @@ impl Template<'_> {
     pub fn former(&self, ordinal: Ordinal, datadir: &str, member: Uuid) -> Result<Helper, String> {
         let view = format!("my_uuid: {member}\n#vwbeg\nview_id: 3 {member} 100\nbootstrap: 0\nmember: {member} 0\n#vwend");
         let command = json!(["sh", "-c", FORM, "form", datadir, view]);
-        self.changer(ordinal, Kind::Write, None, datadir, &command)
+        self.changer(ordinal, HelperKind::Write, None, datadir, &command)
     }
 
     /// A helper that removes the position from the data directory of one ordinal.
@@ -95,7 +95,7 @@ impl Template<'_> {
     /// Why it cannot be made, as one sentence.
     pub fn resetter(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str) -> Result<Helper, String> {
         let command = json!(["sh", "-c", RESET, "reset", datadir, Grastate::distrusted().to_string()]);
-        self.changer(ordinal, Kind::Reset, pod, datadir, &command)
+        self.changer(ordinal, HelperKind::Reset, pod, datadir, &command)
     }
 
     /// A helper that starts `image` without any volume. `provider`: the path of the Galera library that it must have.
@@ -103,7 +103,7 @@ impl Template<'_> {
     /// # Errors
     /// Why it cannot be made, as one sentence.
     pub fn trier(&self, image: &str, provider: Option<&str>) -> Result<Helper, String> {
-        let (database, kind, ordinal) = (self.database()?, Kind::Try, Ordinal(self.set.start));
+        let (database, kind, ordinal) = (self.database()?, HelperKind::Try, Ordinal(self.set.start));
         let mut container =
             small(database, image, &json!(["sh", "-c", TRY, "try", provider.unwrap_or_default()]), Vec::new(), true);
         if !database["imagePullPolicy"].is_null() {
@@ -115,7 +115,7 @@ impl Template<'_> {
     }
 
     /// A helper that mounts no PVC, from the complete `spec` of a pod.
-    pub(super) fn unclaimed(&self, ordinal: Ordinal, kind: Kind, image: &str, spec: &Value) -> Helper {
+    pub(super) fn unclaimed(&self, ordinal: Ordinal, kind: HelperKind, image: &str, spec: &Value) -> Helper {
         let mut spec = spec.clone();
         spec["activeDeadlineSeconds"] = json!(kind.lifetime().as_secs());
         let name = helper_name(&self.set.name, ordinal, kind);
@@ -128,7 +128,7 @@ impl Template<'_> {
     pub(super) fn changer(
         &self,
         ordinal: Ordinal,
-        kind: Kind,
+        kind: HelperKind,
         pod: Option<&Pod>,
         datadir: &str,
         command: &Value,
@@ -138,7 +138,7 @@ impl Template<'_> {
         let on_data = |mount: &&Value| mount["mountPath"].as_str().is_some_and(|path| is_under(datadir, path));
         let data = self.claimed(ordinal, kind, database).into_iter().filter(on_data);
         // The keys of an encrypted database are needed to prepare a copy of it.
-        let keys = self.configuration().into_iter().filter(|_| kind == Kind::Seed).map(|(mount, _)| mount);
+        let keys = self.configuration().into_iter().filter(|_| kind == HelperKind::Seed).map(|(mount, _)| mount);
         let mounts = data.chain(keys).collect();
         let container = small(database, &image, command, mounts, false);
         self.assembled(ordinal, kind, pod, &image, container, &[])
@@ -160,7 +160,7 @@ impl Template<'_> {
     }
 
     /// Mounts of the database container that are on PVCs.
-    fn claimed<'a>(&self, ordinal: Ordinal, kind: Kind, database: &'a Value) -> Vec<&'a Value> {
+    fn claimed<'a>(&self, ordinal: Ordinal, kind: HelperKind, database: &'a Value) -> Vec<&'a Value> {
         let volumes = self.volumes(ordinal, kind);
         let on_claim = |mount: &&Value| volumes.iter().any(|volume| volume["name"] == mount["name"] && is_claim(volume));
         list(&database["volumeMounts"]).filter(on_claim).collect()
@@ -170,14 +170,14 @@ impl Template<'_> {
     fn assembled(
         &self,
         ordinal: Ordinal,
-        kind: Kind,
+        kind: HelperKind,
         pod: Option<&Pod>,
         image: &str,
         mut container: Value,
         initial: &[Value],
     ) -> Result<Helper, String> {
         let (database, own) = (self.database()?, ordinal.pod(&self.set.name));
-        if kind == Kind::Recover {
+        if kind == HelperKind::Recover {
             name_as(&mut container, &own);
         } else {
             for_paths(&mut container, database, &own);
@@ -207,7 +207,7 @@ impl Template<'_> {
             volumes.into_iter().filter(|volume| volume["name"].as_str().is_some_and(|name| used.contains(&name))).collect();
         let claims = volumes.iter().filter_map(|volume| Some((volume["persistentVolumeClaim"]["claimName"].as_str()?, volume)));
         let claims = claims.map(|(claim, volume)| (claim.to_owned(), is_written(&container, volume))).collect();
-        if kind == Kind::Recover {
+        if kind == HelperKind::Recover {
             // Start scripts read the ordinal from it.
             spec["hostname"] = json!(own);
         }
@@ -223,7 +223,7 @@ impl Template<'_> {
         Ok(Helper { job: self.job(&name, kind, &spec), name, ordinal, kind, claims, node, mounts, image, containers })
     }
 
-    fn job(&self, name: &str, kind: Kind, spec: &Value) -> Value {
+    fn job(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
         // Labels and annotations that prevent the injection of a service mesh sidecar, with which the pod would never end.
         let labels = json!({
             HELPER_LABEL: kind.name(),
@@ -300,8 +300,8 @@ impl Template<'_> {
     }
 
     /// The volumes of the pod of this ordinal. For a helper that only reads, PVCs are read-only.
-    fn volumes(&self, ordinal: Ordinal, kind: Kind) -> Vec<Value> {
-        let read_only = kind == Kind::Inspect;
+    fn volumes(&self, ordinal: Ordinal, kind: HelperKind) -> Vec<Value> {
+        let read_only = kind == HelperKind::Inspect;
         let of_template = self.set.claim_templates.iter().map(|template| {
             let claim = format!("{template}-{}", ordinal.pod(&self.set.name));
             json!({"name": template, "persistentVolumeClaim": {"claimName": claim, "readOnly": read_only}})
@@ -384,7 +384,7 @@ pub(super) fn list(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// The same name in every run, so that a second run finds the Job of the first. No pod of a StatefulSet has such a name (`SET-N`).
-fn helper_name(set: &str, ordinal: Ordinal, kind: Kind) -> String {
+fn helper_name(set: &str, ordinal: Ordinal, kind: HelperKind) -> String {
     format!("{}-{}", ordinal.pod(shortened(set)), kind.name())
 }
 

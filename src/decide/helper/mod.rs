@@ -23,13 +23,13 @@ use crate::model::version::Version;
 
 pub use backups::{BACKUPS, DRILL};
 pub use manifest::{CONTAINER, HELPER_LABEL, SET_LABEL, Template, selector};
-pub use plan::{Plan, inspections, recoveries, taken, unread};
+pub use plan::{HelperPlan, inspections, recoveries, taken, unread};
 pub use seeder::{Renewal, finished, listens_to, way_to};
-pub use trial::Trial;
+pub use trial::TrialResult;
 
 /// What a helper pod is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Kind {
+pub enum HelperKind {
     /// Reads files; every volume is mounted read-only.
     Inspect,
     /// Runs `mariadbd --wsrep-recover`, which writes to the data directory.
@@ -52,7 +52,7 @@ pub enum Kind {
     Drill,
 }
 
-impl Kind {
+impl HelperKind {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -116,7 +116,7 @@ pub struct Helper {
     /// Of the Job; its pod has this name and five more characters.
     pub name: String,
     pub ordinal: Ordinal,
-    pub kind: Kind,
+    pub kind: HelperKind,
     /// The PVCs that it mounts, and whether it may write to them.
     pub claims: Vec<(String, bool)>,
     /// The node it must run on, because the volume is in use there.
@@ -162,7 +162,7 @@ pub fn accepted(helper: &Helper, stored: &Value) -> Result<(), String> {
         let claim = &volume["persistentVolumeClaim"];
         claim.is_null() || claim["readOnly"] == true
     };
-    if helper.kind == Kind::Inspect && !list("volumes").all(read_only) {
+    if helper.kind == HelperKind::Inspect && !list("volumes").all(read_only) {
         return Err("an admission controller makes a volume of the helper pod writable".to_owned());
     }
     Ok(())

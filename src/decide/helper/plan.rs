@@ -8,10 +8,10 @@ use crate::model::kubernetes::{Node, NodeReady};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 
-use super::{Helper, Kind, Template};
+use super::{Helper, HelperKind, Template};
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Plan {
+pub struct HelperPlan {
     pub helpers: Vec<Helper>,
     /// Ordinals that require one and cannot have it, and why.
     pub impossible: BTreeMap<Ordinal, String>,
@@ -25,24 +25,24 @@ pub fn unread(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
 
 /// A helper for every one of [`unread`]. `homes`: the only node that can mount a PVC, if that is known.
 #[must_use]
-pub fn inspections(seen: &Snapshot, template: Template<'_>, homes: &BTreeMap<String, Node>) -> Plan {
-    plan(seen, template, Kind::Inspect, unread(seen), homes)
+pub fn inspections(seen: &Snapshot, template: Template<'_>, homes: &BTreeMap<String, Node>) -> HelperPlan {
+    plan(seen, template, HelperKind::Inspect, unread(seen), homes)
 }
 
 /// A helper for every one of `which`. Their files must be known.
 #[must_use]
-pub fn recoveries(seen: &Snapshot, template: Template<'_>, which: &BTreeSet<Ordinal>) -> Plan {
-    plan(seen, template, Kind::Recover, which.iter().copied(), &BTreeMap::new())
+pub fn recoveries(seen: &Snapshot, template: Template<'_>, which: &BTreeSet<Ordinal>) -> HelperPlan {
+    plan(seen, template, HelperKind::Recover, which.iter().copied(), &BTreeMap::new())
 }
 
 fn plan(
     seen: &Snapshot,
     template: Template<'_>,
-    kind: Kind,
+    kind: HelperKind,
     ordinals: impl Iterator<Item = Ordinal>,
     homes: &BTreeMap<String, Node>,
-) -> Plan {
-    let mut plan = Plan::default();
+) -> HelperPlan {
+    let mut plan = HelperPlan::default();
     for ordinal in ordinals {
         let Some(member) = seen.members.get(&ordinal) else { continue };
         let datadir = member.files.known().ok().map(|disk| disk.datadir.as_str());
@@ -70,8 +70,14 @@ pub fn taken(seen: &Snapshot, ordinal: Ordinal) -> Option<String> {
     Some(format!("only one pod can use the PVC {} (ReadWriteOncePod), and {} does", claim.name, pod.name))
 }
 
-fn obstacle(seen: &Snapshot, ordinal: Ordinal, member: &Member, kind: Kind, homes: &BTreeMap<String, Node>) -> Option<String> {
-    if kind == Kind::Recover && runs(seen, member) {
+fn obstacle(
+    seen: &Snapshot,
+    ordinal: Ordinal,
+    member: &Member,
+    kind: HelperKind,
+    homes: &BTreeMap<String, Node>,
+) -> Option<String> {
+    if kind == HelperKind::Recover && runs(seen, member) {
         let name = database(seen, member).map_or("mariadb", |container| container.name.as_str());
         return Some(format!("container {name} runs: no position is recovered beside a server"));
     }

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
-use super::{Helper, Kind, Template};
+use super::{Helper, HelperKind, Template};
 
 /// Takes the copy, prepares it, and moves it into place when it is complete.
 const SEED: &str = include_str!("seed.sh");
@@ -53,18 +53,22 @@ impl Template<'_> {
                 let donor = if is_primary { "primary" } else { "replica" };
                 self.taker(ordinal, pod, datadir, &["copy", &listens_to(from), mark, donor])
             }
-            Renewal::Place { mark } => {
-                self.changer(ordinal, Kind::Place, pod, datadir, &json!(["sh", "-c", SEED, "seed", datadir, "place", "", mark]))
-            }
+            Renewal::Place { mark } => self.changer(
+                ordinal,
+                HelperKind::Place,
+                pod,
+                datadir,
+                &json!(["sh", "-c", SEED, "seed", datadir, "place", "", mark]),
+            ),
             Renewal::Discard => {
-                self.changer(ordinal, Kind::Place, pod, datadir, &json!(["sh", "-c", SEED, "seed", datadir, "discard"]))
+                self.changer(ordinal, HelperKind::Place, pod, datadir, &json!(["sh", "-c", SEED, "seed", datadir, "discard"]))
             }
         }
     }
 
     fn taker(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str, task: &[&str]) -> Result<Helper, String> {
         let command = [&["sh", "-c", SEED, "seed", datadir], task].concat();
-        let mut helper = self.changer(ordinal, Kind::Seed, pod, datadir, &json!(command))?;
+        let mut helper = self.changer(ordinal, HelperKind::Seed, pod, datadir, &json!(command))?;
         let database = self.database()?;
         // Preparing a copy is the crash recovery of the server.
         helper.job["spec"]["template"]["spec"]["containers"][0]["resources"] =

@@ -13,12 +13,12 @@ use super::containers::small;
 use super::manifest::{CONTAINER, SCRATCH, data_volume, is_claim, list, without_token};
 use super::switch::ServerOption;
 use super::variables::{for_paths, name_as};
-use super::{Helper, Kind, Template};
+use super::{Helper, HelperKind, Template};
 
 /// The result of a trial start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Trial {
+pub enum TrialResult {
     /// The server read the option.
     Reached,
     /// It did not, or its pod cannot be started: a bootstrap pod would end the same way.
@@ -87,7 +87,7 @@ impl Template<'_> {
         if !service.is_empty() {
             spec["hostAliases"] = json!([{"ip": "127.0.0.1", "hostnames": names.collect::<Vec<_>>()}]);
         }
-        let mut helper = self.unclaimed(ordinal, Kind::Trial, &image, &spec);
+        let mut helper = self.unclaimed(ordinal, HelperKind::Trial, &image, &spec);
         helper.node = pod.and_then(|pod| pod.node.clone());
         if let (Some(own), Some(annotations)) = (
             helper.job["spec"]["template"]["metadata"]["annotations"].as_object_mut(),

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::helper::Trial;
+use crate::decide::helper::TrialResult;
 use crate::decide::recover::{Route, route};
 use crate::decide::rules::galera::NO_PRIMARY_SEEN;
 use crate::decide::rules::operations as rules;
-use crate::model::galera::{Groups, Who};
+use crate::model::galera::{Groups, OtherMemberKind};
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{ContainerState, Pod};
 use crate::model::names::Ordinal;
@@ -75,7 +75,7 @@ fn progress(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Ra
 /// Whether the start program of the pods starts no server before all members have reported, as the trial has shown. Then it chooses itself
 /// which one bootstraps, by the state files, which are written before.
 const fn starts_by_itself(memo: &Memo) -> bool {
-    matches!(memo.trial, Some(Trial::Unclear(_))) && !memo.bootstrapped
+    matches!(memo.trial, Some(TrialResult::Unclear(_))) && !memo.bootstrapped
 }
 
 /// `None`: no member was started yet.
@@ -231,7 +231,7 @@ fn stop_second(seen: &Snapshot, bootstrap_node: BootstrapNode, now: Range) -> Op
     let groups = Groups::of(seen);
     let own = groups.primaries().find(|one| one.ordinals.contains(&bootstrap_node.ordinal))?;
     // After a network partition, the bootstrap node still counts those that it cannot reach.
-    let is_counted = |ordinal: &Ordinal| own.others.iter().any(|other| other.who == Who::Elsewhere(*ordinal));
+    let is_counted = |ordinal: &Ordinal| own.others.iter().any(|other| other.who == OtherMemberKind::Elsewhere(*ordinal));
     let apart = groups.primaries().filter(|one| !one.ordinals.contains(&bootstrap_node.ordinal) && one.others.is_empty());
     let strays = apart.flat_map(|one| &one.ordinals).copied().filter(|ordinal| !is_counted(ordinal));
     // The StatefulSet can only stop the newest ones, from one ordinal on.

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::election::{Bar, Candidate, Election, Loss as Lost, Trust, elect};
+use crate::decide::election::{Bar, Candidate, CandidateLoss, Election, Trust, elect};
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -63,7 +63,13 @@ pub fn bootstrap_node(
     }
     // Before positions are recovered: that writes, and a data directory that cannot be read now may become readable (safety A2, A4).
     if !gives_up(seen, choice, election) {
-        return Err(would_lose(seen, &pod, members, election, &[Lost::Unknown { of: election.unread().into_keys().collect() }]));
+        return Err(would_lose(
+            seen,
+            &pod,
+            members,
+            election,
+            &[CandidateLoss::Unknown { of: election.unread().into_keys().collect() }],
+        ));
     }
     let Some(at) = candidate.electable() else { return Err(cannot()) };
     let bootstrap_node = BootstrapNode { ordinal, state_uuid: at.uuid };
@@ -77,7 +83,7 @@ pub fn bootstrap_node(
     Err(would_lose(seen, &pod, members, election, &candidate.losses))
 }
 
-fn would_lose(seen: &Snapshot, pod: &str, members: Option<u32>, election: &Election, losses: &[Lost]) -> Refusal {
+fn would_lose(seen: &Snapshot, pod: &str, members: Option<u32>, election: &Election, losses: &[CandidateLoss]) -> Refusal {
     let summary = if election.unread().is_empty() {
         format!("a bootstrap of {pod} erases data that only other members have")
     } else {
@@ -103,7 +109,7 @@ pub fn gives_up(seen: &Snapshot, choice: &Choice, election: &Election) -> bool {
 
 /// The command that helps if the election failed because data could not be read: it names a member to bootstrap, and accepts that loss.
 pub fn way_out(seen: &Snapshot, members: Option<u32>, election: &Election) -> Option<String> {
-    let lost = Lost::Unknown { of: election.unread().into_keys().collect() };
+    let lost = CandidateLoss::Unknown { of: election.unread().into_keys().collect() };
     let whole = election.candidates.iter().filter(|(_, candidate)| candidate.trust == Trust::Whole);
     let (ordinal, _) = whole.max_by_key(|(ordinal, candidate)| (candidate.at().map(|at| at.seqno), Reverse(**ordinal)))?;
     let words = loss(seen, election, &[lost]).0;
@@ -162,11 +168,11 @@ fn bar(bar: &Bar) -> String {
 }
 
 /// The words that accept exactly these losses: they contain positions or volumes, so that they fit no other.
-fn loss(seen: &Snapshot, election: &Election, losses: &[Lost]) -> Loss {
-    let one = |lost: &Lost| match lost {
-        Lost::WriteSets { of, from, to } => vec![format!("{}:{from}-{to}", pods(seen, of))],
-        Lost::History { uuid, of } => vec![format!("{}:{uuid}", pods(seen, of))],
-        Lost::Unknown { of } => {
+fn loss(seen: &Snapshot, election: &Election, losses: &[CandidateLoss]) -> Loss {
+    let one = |lost: &CandidateLoss| match lost {
+        CandidateLoss::WriteSets { of, from, to } => vec![format!("{}:{from}-{to}", pods(seen, of))],
+        CandidateLoss::History { uuid, of } => vec![format!("{}:{uuid}", pods(seen, of))],
+        CandidateLoss::Unknown { of } => {
             let (hidden, known) = apart(election, of);
             let known = (!known.is_empty()).then(|| format!("{}:unknown", pods(seen, &known)));
             known.into_iter().chain(hidden.keys().map(|ordinal| unread(seen, *ordinal))).collect()
@@ -175,11 +181,11 @@ fn loss(seen: &Snapshot, election: &Election, losses: &[Lost]) -> Loss {
     Loss(losses.iter().flat_map(one).collect::<Vec<_>>().join("+"))
 }
 
-fn told(seen: &Snapshot, election: &Election, lost: &Lost) -> Vec<String> {
+fn told(seen: &Snapshot, election: &Election, lost: &CandidateLoss) -> Vec<String> {
     match lost {
-        Lost::WriteSets { of, from, to } => vec![format!("lost: write sets {from} to {to}, only on {}", pods(seen, of))],
-        Lost::History { uuid, of } => vec![format!("lost: all data with state UUID {uuid}, on {}", pods(seen, of))],
-        Lost::Unknown { of } => {
+        CandidateLoss::WriteSets { of, from, to } => vec![format!("lost: write sets {from} to {to}, only on {}", pods(seen, of))],
+        CandidateLoss::History { uuid, of } => vec![format!("lost: all data with state UUID {uuid}, on {}", pods(seen, of))],
+        CandidateLoss::Unknown { of } => {
             let (hidden, known) = apart(election, of);
             let say = |of: &str| format!("lost: data that only {of} may have; the position is unknown");
             let known = (!known.is_empty()).then(|| say(&pods(seen, &known)));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::can_stop::{Beside, Leave, Load, Stop, Weight, can_stop};
+use crate::decide::can_stop::{Leave, Load, PodContext, StopScope, Weight, can_stop};
 use crate::decide::exit::database;
 use crate::decide::rules::operations as rules;
 use crate::decide::settled::settled;
@@ -190,8 +190,8 @@ impl Formation {
         let ordinals = BTreeSet::from([ordinal]);
         // A server that replicates from this one waits for it, and continues.
         let leave = if self.is_replica(ordinal) { Leave::ToReturn } else { Leave::EitherWay };
-        let stop = Stop { ordinals, nodes: false, load: Load::Burst, leave };
-        let beside = Beside { budgets: Fact::Unknown(Why::NotAsked), volumes: Fact::Unknown(Why::NotAsked) };
+        let stop = StopScope { ordinals, nodes: false, load: Load::Burst, leave };
+        let beside = PodContext { budgets: Fact::Unknown(Why::NotAsked), volumes: Fact::Unknown(Why::NotAsked) };
         let decision = can_stop(seen, &stop, &beside);
         let mut reasons = decision.whole.into_iter().chain(decision.pods.into_values().flatten());
         reasons.find(|reason| reason.weight != Weight::Note).map(|reason| format!("{}: {}", seen.pod_name(ordinal), reason.text))

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::decide::can_stop::{Beside, Reason, Stop, Weight, can_stop};
+use crate::decide::can_stop::{PodContext, StopReason, StopScope, Weight, can_stop};
 use crate::decide::exit::unobserved;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::{Fact, Obstacle, Why};
-use crate::model::galera::{Groups, Who};
+use crate::model::galera::{Groups, OtherMemberKind};
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::server::{Galera, Server};
@@ -61,10 +61,15 @@ pub fn together(seen: &Snapshot, members: &BTreeSet<Ordinal>, history: Uuid) -> 
 /// # Errors
 /// As [`together`].
 pub fn together_or_arbitrated(seen: &Snapshot, members: &BTreeSet<Ordinal>, history: Uuid) -> Result<(), String> {
-    gathered(seen, members, history, |who| who == Who::Arbitrator)
+    gathered(seen, members, history, |who| who == OtherMemberKind::Arbitrator)
 }
 
-fn gathered(seen: &Snapshot, members: &BTreeSet<Ordinal>, history: Uuid, welcome: fn(Who) -> bool) -> Result<(), String> {
+fn gathered(
+    seen: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    history: Uuid,
+    welcome: fn(OtherMemberKind) -> bool,
+) -> Result<(), String> {
     for ordinal in members {
         synced(seen, *ordinal, history)?;
     }
@@ -75,11 +80,13 @@ fn gathered(seen: &Snapshot, members: &BTreeSet<Ordinal>, history: Uuid, welcome
     };
     if let Some(other) = one.others.iter().find(|other| !welcome(other.who)) {
         return Err(match other.who {
-            Who::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
-            Who::Unresponsive(ordinal) | Who::Elsewhere(ordinal) => {
+            OtherMemberKind::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
+            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::Elsewhere(ordinal) => {
                 format!("the others still count {} as a member", seen.pod_name(ordinal))
             }
-            Who::Stranger => format!("{} ({}) is in the group, and is not a pod of the StatefulSet", other.name, other.address),
+            OtherMemberKind::Stranger => {
+                format!("{} ({}) is in the group, and is not a pod of the StatefulSet", other.name, other.address)
+            }
         });
     }
     if one.ordinals == *members {
@@ -142,13 +149,13 @@ pub fn bootstrapped_apart(seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool)
 ///
 /// # Errors
 /// There is no reason against it, but a required fact is not known.
-pub fn against(seen: &Snapshot, stop: &Stop) -> Result<Vec<String>, Why> {
-    let beside = Beside { budgets: Fact::Unknown(Why::NotAsked), volumes: Fact::Unknown(Why::NotAsked) };
+pub fn against(seen: &Snapshot, stop: &StopScope) -> Result<Vec<String>, Why> {
+    let beside = PodContext { budgets: Fact::Unknown(Why::NotAsked), volumes: Fact::Unknown(Why::NotAsked) };
     let decision = can_stop(seen, stop, &beside);
     let whole = decision.whole.iter().map(|reason| (None, reason));
     let all =
         || whole.clone().chain(decision.pods.iter().flat_map(|(pod, reasons)| reasons.iter().map(move |one| (Some(pod), one))));
-    let told = |(pod, reason): (Option<&Ordinal>, &Reason)| match pod.filter(|_| stop.ordinals.len() > 1) {
+    let told = |(pod, reason): (Option<&Ordinal>, &StopReason)| match pod.filter(|_| stop.ordinals.len() > 1) {
         Some(pod) => format!("{}: {}", seen.pod_name(*pod), reason.text),
         None => reason.text.clone(),
     };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use crate::decide::finding::NextCommand;
-use crate::decide::helper::{StateChange, Trial};
+use crate::decide::helper::{StateChange, TrialResult};
 use crate::model::fact::Fact;
 use crate::model::galera::Groups;
 use crate::model::grastate::Grastate;
@@ -183,7 +183,7 @@ impl Guide<'_> {
             self.kubectl(&["delete", "pod", &pod.name]);
         }
         // Such a start program waits until all members run, and then bootstraps one of them by itself.
-        if !has_primary && operation.is_some_and(|operation| matches!(operation.memo.trial, Some(Trial::Unclear(_)))) {
+        if !has_primary && operation.is_some_and(|operation| matches!(operation.memo.trial, Some(TrialResult::Unclear(_)))) {
             return self.set_range(before);
         }
         if is_galera && !has_primary {

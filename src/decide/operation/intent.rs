@@ -8,7 +8,7 @@ use super::beginning::Beginning;
 use super::custody::Custody;
 use super::goal::Goal;
 use super::journal::Operation;
-use super::preflight::{self, Request};
+use super::preflight::{self, PreflightRequest};
 use super::stopped::Stopped;
 use super::switchover::{Promotion, failover};
 use super::task::Task;
@@ -114,7 +114,7 @@ impl Intent {
             Self::Failover(asked) => !asked.external,
             _ => false,
         };
-        let request = Request { goal, pod: self.pod(), members: self.members(), of_zero: zero, moves_clients, words };
+        let request = PreflightRequest { goal, pod: self.pod(), members: self.members(), of_zero: zero, moves_clients, words };
         if let Some(refusal) = preflight::anyone(&request, seen, custody) {
             return Ok(Beginning::Refuse(refusal));
         }

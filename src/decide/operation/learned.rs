@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::helper::Trial;
+use crate::decide::helper::TrialResult;
 use crate::model::backup::Dump;
 use crate::model::disk::Disk;
 use crate::model::fact::Why;
@@ -24,7 +24,7 @@ pub struct Learned {
     pub unread: BTreeMap<Ordinal, (String, Why)>,
     pub positions: BTreeMap<Ordinal, Recovered>,
     pub tried: Option<Tried>,
-    pub trial: Option<Trial>,
+    pub trial: Option<TrialResult>,
     /// How long no client could write during a switchover.
     pub unwritable: Option<Duration>,
     /// What databases held before a restore.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::helper::Trial;
+use crate::decide::helper::TrialResult;
 use crate::model::disk::Disk;
 use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
@@ -75,7 +75,7 @@ pub struct Memo {
     pub departures: BTreeMap<Ordinal, Departure>,
     /// Of one that bootstraps the cluster, or stops it: whether a start was tried, and what that showed.
     #[serde(default)]
-    pub trial: Option<Trial>,
+    pub trial: Option<TrialResult>,
     /// The only member has a `gvwstate.dat` that names it alone.
     #[serde(default)]
     pub formed: bool,

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::decide::election::{Election, OperatorChoice, Outcome, Reason, Trust, elect};
+use crate::decide::election::{Election, ElectionOutcome, NoElectionReason, OperatorChoice, Trust, elect};
 use crate::decide::recover::{Route, route};
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
-use crate::model::operator::{GaleraRecovery, Mode, OperatorView, Steering};
+use crate::model::operator::{ClusterMode, GaleraRecovery, OperatorView, Steering};
 use crate::model::position::Position;
 use crate::model::snapshot::Snapshot;
 
@@ -123,7 +123,7 @@ pub(super) fn recovery(seen: &Snapshot, stopped: Option<&Stopped>) -> Option<Beg
         let summary = format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
         return Some(Beginning::Refuse(Refusal::new(&SCALED_TO_ZERO, summary).plugin(&format!("start {name}"))));
     }
-    let works = !view.spec.suspended && view.spec.recovery_enabled == Some(true) && view.spec.mode == Mode::Galera;
+    let works = !view.spec.suspended && view.spec.recovery_enabled == Some(true) && view.spec.mode == ClusterMode::Galera;
     let left_to_it = || {
         let why = format!("mariadb-operator recovers {name} itself, without losing known data: {}", doing(view));
         Some(Beginning::Wait { why, limit: RECOVERY, then: None })
@@ -181,8 +181,8 @@ fn holds_most(seen: &Snapshot, recovery: &GaleraRecovery, ordinal: Ordinal) -> b
 }
 
 fn one_history(election: &Election) -> Result<(), String> {
-    let Outcome::Refused(reasons) = &election.outcome else { return Ok(()) };
-    if reasons.iter().any(|reason| matches!(reason, Reason::Histories(_))) {
+    let ElectionOutcome::Refused(reasons) = &election.outcome else { return Ok(()) };
+    if reasons.iter().any(|reason| matches!(reason, NoElectionReason::Histories(_))) {
         return Err(
             "state UUIDs differ, and mariadb-operator would bootstrap the highest seqno of all: it ignores the UUID".to_owned()
         );
@@ -200,17 +200,17 @@ fn loses_nothing(seen: &Snapshot, election: &Election, ordinal: Ordinal, because
     }
     one_history(election)?;
     match &election.outcome {
-        Outcome::NotNeeded { .. } => Ok(()),
-        Outcome::Elected { ordinal: best, tied } if *best == ordinal || tied.contains(&ordinal) => Ok(()),
-        Outcome::Elected { ordinal: best, .. } => wrong(&format!("{} has more data", seen.pod_name(*best))),
+        ElectionOutcome::NotNeeded { .. } => Ok(()),
+        ElectionOutcome::Elected { ordinal: best, tied } if *best == ordinal || tied.contains(&ordinal) => Ok(()),
+        ElectionOutcome::Elected { ordinal: best, .. } => wrong(&format!("{} has more data", seen.pod_name(*best))),
         // A forced bootstrap happens in any case.
-        Outcome::Refused(reasons)
+        ElectionOutcome::Refused(reasons)
             if matches!(election.operator, OperatorChoice::Forced(_))
-                || reasons.iter().any(|reason| matches!(reason, Reason::PositionUnknown(_))) =>
+                || reasons.iter().any(|reason| matches!(reason, NoElectionReason::PositionUnknown(_))) =>
         {
             wrong("the positions of the others are unknown")
         }
-        Outcome::Refused(_) => Ok(()),
+        ElectionOutcome::Refused(_) => Ok(()),
     }
 }
 
@@ -228,7 +228,7 @@ fn doing(view: &OperatorView) -> String {
 /// Whether the operator considers the cluster lost. Then it scales even a whole one to 0 as soon as it is resumed, unless a forced
 /// bootstrap keeps it from reading positions: it finds every pod Synced and restarts none (25.10.4, seen).
 pub(super) fn is_lost_to(view: &OperatorView) -> bool {
-    view.spec.mode == Mode::Galera && view.status.denies("GaleraReady")
+    view.spec.mode == ClusterMode::Galera && view.status.denies("GaleraReady")
 }
 
 /// Its settings when the cluster is whole: as before, but never a forced bootstrap, which loses rows at the next outage.
@@ -357,7 +357,7 @@ mod tests {
     #[test]
     fn a_plan_stays_confirmed_when_the_operator_declares_the_cluster_lost() {
         let mut seen = operated_replication();
-        view_of(&mut seen).spec.mode = Mode::Galera;
+        view_of(&mut seen).spec.mode = ClusterMode::Galera;
         let (before, range) = (Steering::of(view_of(&mut seen)), Range::of(&seen.objects.stateful_set));
         view_of(&mut seen).spec.suspended = true;
         let plan =

@@ -3,12 +3,12 @@
 use crate::decide::rules::{galera, operations as rules};
 use crate::decide::verdict::verdict;
 use crate::model::fact::{Fact, Why};
-use crate::model::folders::{Contents, Medium};
+use crate::model::folders::{FolderContents, Medium};
 use crate::model::gitops::GitOps;
 use crate::model::kubernetes::{Claim, Pod, UpdateStrategy};
 use crate::model::kubernetes::{POD_INDEX, POD_NAME};
 use crate::model::names::Ordinal;
-use crate::model::operator::Mode;
+use crate::model::operator::ClusterMode;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::{Primary, Topology};
 
@@ -23,7 +23,7 @@ use super::plan::Refusal;
 pub const MOST_ORDINALS: u32 = 9;
 
 /// What the checks have to know about a request.
-pub struct Request {
+pub struct PreflightRequest {
     pub goal: Goal,
     pub pod: Option<Ordinal>,
     pub members: Option<u32>,
@@ -36,7 +36,7 @@ pub struct Request {
 }
 
 /// The refusals that operations share.
-pub fn anyone(request: &Request, seen: &Snapshot, custody: &Custody) -> Option<Refusal> {
+pub fn anyone(request: &PreflightRequest, seen: &Snapshot, custody: &Custody) -> Option<Refusal> {
     match request.goal.effect() {
         // It changes no object.
         Effect::Loads => return None,
@@ -52,7 +52,7 @@ pub fn anyone(request: &Request, seen: &Snapshot, custody: &Custody) -> Option<R
 }
 
 /// Another controller writes the same fields (safety F3, D6).
-fn managed(request: &Request, seen: &Snapshot, custody: &Custody) -> Option<Refusal> {
+fn managed(request: &PreflightRequest, seen: &Snapshot, custody: &Custody) -> Option<Refusal> {
     let (name, verb) = (&seen.target.name, request.goal.verb());
     if let Some(refusal) = owned(request.goal, seen) {
         return Some(refusal);
@@ -74,7 +74,7 @@ fn managed(request: &Request, seen: &Snapshot, custody: &Custody) -> Option<Refu
 }
 
 /// Clients would reach the old primary again, which is read-only then.
-fn pointed_back(request: &Request, seen: &Snapshot, custody: &Custody) -> Option<Refusal> {
+fn pointed_back(request: &PreflightRequest, seen: &Snapshot, custody: &Custody) -> Option<Refusal> {
     if !request.moves_clients || custody.gitops_paused || view(seen).is_some() {
         return None;
     }
@@ -92,7 +92,7 @@ fn pointed_back(request: &Request, seen: &Snapshot, custody: &Custody) -> Option
 }
 
 /// `what`: the change that is reverted. `object`: the one that the tool applies.
-fn reverted(request: &Request, by: &GitOps, what: &str, object: &str) -> Refusal {
+fn reverted(request: &PreflightRequest, by: &GitOps, what: &str, object: &str) -> Refusal {
     let verb = request.goal.verb();
     let (tool, because, pause) = match by {
         GitOps::Argo(application) => (
@@ -151,7 +151,7 @@ pub(super) fn rolling_out(seen: &Snapshot) -> bool {
 /// Every new pod gets the newest revision, as the user has set it.
 const ALL_GET_IT: UpdateStrategy = UpdateStrategy::RollingUpdate { partition: 0 };
 
-fn unfinished(request: &Request, seen: &Snapshot) -> Refusal {
+fn unfinished(request: &PreflightRequest, seen: &Snapshot) -> Refusal {
     let set = &seen.objects.stateful_set;
     let (name, verb) = (&set.name, request.goal.verb());
     let summary = format!("a rollout of {name} is unfinished: pods could return with another revision after `{verb}`");
@@ -182,7 +182,7 @@ fn unfinished(request: &Request, seen: &Snapshot) -> Refusal {
 }
 
 /// What the StatefulSet itself shows.
-fn shape(request: &Request, seen: &Snapshot) -> Option<Refusal> {
+fn shape(request: &PreflightRequest, seen: &Snapshot) -> Option<Refusal> {
     let goal = request.goal;
     let set = &seen.objects.stateful_set;
     let (name, verb) = (&set.name, goal.verb());
@@ -201,7 +201,7 @@ fn shape(request: &Request, seen: &Snapshot) -> Option<Refusal> {
         return Some(Refusal::new(&rules::NOT_THIS_KIND, summary).because([format!("replicas: {members}")]));
     }
     // A replica can prevent mariadb-operator from finishing a rollout. It has to be rebuilt then, and gets the newest revision.
-    let held_up = goal == Goal::Rebuild && view(seen).is_some_and(|view| view.spec.mode == Mode::Replication);
+    let held_up = goal == Goal::Rebuild && view(seen).is_some_and(|view| view.spec.mode == ClusterMode::Replication);
     let ends_itself = goal.elects() && set.update_strategy == ALL_GET_IT;
     if goal != Goal::Upgrade && rolling_out(seen) && !ends_itself && !held_up {
         return Some(unfinished(request, seen));
@@ -210,7 +210,7 @@ fn shape(request: &Request, seen: &Snapshot) -> Option<Refusal> {
 }
 
 /// Data that is deleted together with its pod, that the next pod may not find, or that no helper pod can read.
-fn storage(request: &Request, seen: &Snapshot) -> Option<Refusal> {
+fn storage(request: &PreflightRequest, seen: &Snapshot) -> Option<Refusal> {
     let set = &seen.objects.stateful_set;
     let (name, verb) = (&set.name, request.goal.verb());
     let ordinals = || seen.members.keys().copied().chain([Ordinal(set.start)]);
@@ -223,7 +223,7 @@ fn storage(request: &Request, seen: &Snapshot) -> Option<Refusal> {
     let needs_claims = !matches!(request.goal, Goal::Restart | Goal::Upgrade);
     let folder = ordinals().flat_map(|ordinal| seen.folders(ordinal)).find(|folder| match folder.medium {
         Medium::Node { bound, .. } => needs_claims || !bound,
-        Medium::Remote(_) => needs_claims && folder.contents == Contents::Data,
+        Medium::Remote(_) => needs_claims && folder.contents == FolderContents::Data,
         Medium::Claim(_) | Medium::Pod(_) | Medium::Container => false,
     })?;
     let because = format!("{} is on: {}", folder.path, folder.medium);
@@ -248,7 +248,7 @@ fn storage(request: &Request, seen: &Snapshot) -> Option<Refusal> {
 
 /// A pod that would bootstrap a cluster of its own at its next start, perhaps by a file that an init container writes. The files of a
 /// member that does not run cannot be read.
-fn bootstraps_again(request: &Request, seen: &Snapshot) -> Option<Refusal> {
+fn bootstraps_again(request: &PreflightRequest, seen: &Snapshot) -> Option<Refusal> {
     if !matches!(request.goal, Goal::Restart | Goal::Upgrade | Goal::Rebuild) || seen.objects.stateful_set.replicas < 2 {
         return None;
     }
@@ -265,7 +265,7 @@ fn bootstraps_again(request: &Request, seen: &Snapshot) -> Option<Refusal> {
 /// For the others, a killed Galera member has failed. Of two members, the other one then loses quorum and is not Ready any more, and with
 /// `OrderedReady` the StatefulSet does not create the pod of the first one again. After a stop of all members it is unknown which one has
 /// all data.
-fn killed_at_stop(request: &Request, seen: &Snapshot) -> Option<Refusal> {
+fn killed_at_stop(request: &PreflightRequest, seen: &Snapshot) -> Option<Refusal> {
     let set = &seen.objects.stateful_set;
     let leaves_one = match request.goal {
         Goal::Stop => true,

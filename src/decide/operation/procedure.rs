@@ -75,7 +75,7 @@ pub trait Procedure {
     }
 
     /// What has to be asked before the first step, beside what a check shows.
-    fn asks(&self, _seen: &Snapshot) -> Vec<Ask> {
+    fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
         Vec::new()
     }
 
@@ -99,7 +99,7 @@ pub trait Procedure {
 
 /// A question to the servers or the API server before the first step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum Inquiry {
     /// Whether possible donors accept the SST account, so that this member can receive a copy.
     Donors(Ordinal),
     /// Whether this server cannot run on a node that does not respond.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::decide::election::{Bar, Candidate, Election, Outcome, Reason, ReportedPosition, Trust, elect};
+use crate::decide::election::{Bar, Candidate, Election, ElectionOutcome, NoElectionReason, ReportedPosition, Trust, elect};
 use crate::decide::recover::{Route, at_rest, route, were_apart, writes};
 use crate::decide::rules::galera::NO_PRIMARY_SEEN;
 use crate::decide::rules::operations as rules;
@@ -183,7 +183,7 @@ fn before(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
         });
     }
     match &election.outcome {
-        Outcome::Elected { ordinal, .. } => {
+        ElectionOutcome::Elected { ordinal, .. } => {
             let Some(at) = election.candidates[ordinal].electable() else {
                 return Err(Why::Failed("the elected member has no position".to_owned()));
             };
@@ -198,8 +198,8 @@ fn before(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
             ];
             Ok(Decision::Go(Plan { steps, notes, ..Plan::default() }))
         }
-        Outcome::Refused(reasons) => Ok(Decision::Refuse(none_elected(seen, memo, &election, reasons))),
-        Outcome::NotNeeded { .. } => Err(Why::Failed("a stopped cluster has a primary component".to_owned())),
+        ElectionOutcome::Refused(reasons) => Ok(Decision::Refuse(none_elected(seen, memo, &election, reasons))),
+        ElectionOutcome::NotNeeded { .. } => Err(Why::Failed("a stopped cluster has a primary component".to_owned())),
     }
 }
 
@@ -377,7 +377,7 @@ fn ran_without_galera(election: &Election) -> bool {
 }
 
 /// Why no member can be elected.
-fn none_elected(seen: &Snapshot, memo: &Memo, election: &Election, reasons: &[Reason]) -> Refusal {
+fn none_elected(seen: &Snapshot, memo: &Memo, election: &Election, reasons: &[NoElectionReason]) -> Refusal {
     let name = &seen.target.name;
     if let Some(members) = memo.recovery.members
         && ran_without_galera(election)
@@ -392,17 +392,17 @@ fn none_elected(seen: &Snapshot, memo: &Memo, election: &Election, reasons: &[Re
         ordinals.map(|ordinal| seen.pod_name(*ordinal)).collect::<Vec<_>>().join(", ")
     };
     let because = reasons.iter().map(|reason| match reason {
-        Reason::VolumesUnseen(why) => format!("PVCs: {why}"),
-        Reason::MayBePrimary(hidden) => format!("servers that may run: {}", pods(&mut hidden.keys())),
-        Reason::Unread(unread) => {
+        NoElectionReason::VolumesUnseen(why) => format!("PVCs: {why}"),
+        NoElectionReason::MayBePrimary(hidden) => format!("servers that may run: {}", pods(&mut hidden.keys())),
+        NoElectionReason::Unread(unread) => {
             let told = unread.iter().map(|(ordinal, why)| format!("{} ({why})", seen.pod_name(*ordinal)));
             format!("files that could not be read: {}", told.collect::<Vec<_>>().join("; "))
         }
-        Reason::Histories(histories) => {
+        NoElectionReason::Histories(histories) => {
             let told = histories.iter().map(|(uuid, of)| format!("{uuid} on {}", pods(&mut of.iter())));
             format!("state UUIDs: {}", told.collect::<Vec<_>>().join("; "))
         }
-        Reason::PositionUnknown(of) => {
+        NoElectionReason::PositionUnknown(of) => {
             let told = of.iter().map(|ordinal| match &election.candidates[ordinal] {
                 // Why the recovery failed; of the others it was not tried.
                 Candidate { position: ReportedPosition::Unknown(why), recovery_tried: true, .. } => {
@@ -412,10 +412,10 @@ fn none_elected(seen: &Snapshot, memo: &Memo, election: &Election, reasons: &[Re
             });
             format!("unknown positions: {}", told.collect::<Vec<_>>().join(", "))
         }
-        Reason::DistrustedAhead { ordinals, from, to, .. } => {
+        NoElectionReason::DistrustedAhead { ordinals, from, to, .. } => {
             format!("write sets {from} to {to}: only on {}, whose data must not be used", pods(&mut ordinals.iter()))
         }
-        Reason::NoneComplete => "complete data directories: none".to_owned(),
+        NoElectionReason::NoneComplete => "complete data directories: none".to_owned(),
     });
     let summary = format!("no member of {name} can be bootstrapped without possible data loss");
     let refusal = Refusal::new(&rules::NO_MEMBER_ELECTED, summary)

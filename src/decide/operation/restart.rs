@@ -23,7 +23,7 @@ use super::learned::Learned;
 use super::memo::Memo;
 use super::operator::{is_unread, unread, view};
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
-use super::procedure::{Ask, Procedure};
+use super::procedure::{Inquiry, Procedure};
 use super::writable;
 
 /// Of a restart: what the cluster does not show.
@@ -156,8 +156,8 @@ impl Procedure for Restart {
         self.only
     }
 
-    fn asks(&self, _seen: &Snapshot) -> Vec<Ask> {
-        vec![Ask::Budgets]
+    fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
+        vec![Inquiry::Budgets]
     }
 
     fn learns(&mut self, act: &Action, _learned: &Learned, _aborting: bool) {

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::rules::restore as rules;
-use crate::decide::sql::{Effect, On, choose};
+use crate::decide::sql::{On, SqlEffect, choose};
 use crate::failure::Failure;
 use crate::model::backup::{Backup, Dump, listed};
 use crate::model::fact::Why;
@@ -25,7 +25,7 @@ use super::gates::{AGREE, wait};
 use super::learned::{Learned, Saved};
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
-use super::procedure::{Ask, Procedure};
+use super::procedure::{Inquiry, Procedure};
 use super::undo::reverted;
 
 /// What is asked for.
@@ -184,7 +184,7 @@ fn unfit(seen: &Snapshot, into: Ordinal, backup: &Backup) -> Option<String> {
 
 /// The server that the dump is loaded into: all others get it from there.
 fn into(seen: &Snapshot) -> Result<Ordinal, Failure> {
-    choose(seen, &On::Primary, Effect::Reads).map(|choice| choice.ordinal)
+    choose(seen, &On::Primary, SqlEffect::Reads).map(|choice| choice.ordinal)
 }
 
 fn writable(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
@@ -213,8 +213,8 @@ impl Procedure for Restoring {
         true
     }
 
-    fn asks(&self, _seen: &Snapshot) -> Vec<Ask> {
-        self.writable.first().copied().map(Ask::Statements).into_iter().collect()
+    fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
+        self.writable.first().copied().map(Inquiry::Statements).into_iter().collect()
     }
 
     /// Where the former contents are.

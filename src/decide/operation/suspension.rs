@@ -4,7 +4,7 @@ use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::galera::Groups;
 use crate::model::names::Ordinal;
-use crate::model::operator::{Mode, OperatorView, Steering};
+use crate::model::operator::{ClusterMode, OperatorView, Steering};
 use crate::model::snapshot::Snapshot;
 
 use super::action::Range;
@@ -115,7 +115,7 @@ fn gate(seen: &Snapshot, view: &OperatorView, stopped: Option<&Stopped>) -> Opti
             format!("{name} was stopped with `kubectl mariadb stop`: mariadb-operator would start members in any order");
         return Some(refuse(summary).plugin(&format!("start {name}")));
     }
-    let is_galera = view.spec.mode == Mode::Galera;
+    let is_galera = view.spec.mode == ClusterMode::Galera;
     if is_galera && Groups::of(seen).primaries().next().is_none() {
         let summary = format!("no member of {name} is Primary: mariadb-operator would bootstrap one at once");
         return Some(refuse(summary).plugin(&format!("galera recover {name}")));
@@ -156,7 +156,7 @@ mod tests {
     fn suspended(galera_ready: Option<bool>) -> Snapshot {
         let mut seen = healthy_galera();
         let mut view = operator_view();
-        (view.spec.mode, view.spec.suspended) = (Mode::Galera, true);
+        (view.spec.mode, view.spec.suspended) = (ClusterMode::Galera, true);
         if galera_ready.is_some() {
             let (reason, message) = ("GaleraNotReady".to_owned(), "Galera not ready".to_owned());
             let name = "GaleraReady".to_owned();

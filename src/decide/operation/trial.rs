@@ -1,6 +1,6 @@
 //! Whether the cluster can be bootstrapped after it was stopped: tried with the start program of its pods, before anything stops.
 
-use crate::decide::helper::{Trial, taken};
+use crate::decide::helper::{TrialResult, taken};
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -32,12 +32,14 @@ pub(super) fn step(seen: &Snapshot, memo: &Memo, ordinal: Ordinal, reads: impl I
 pub(super) fn refusal(seen: &Snapshot, memo: &Memo, goal: Goal) -> Option<Refusal> {
     let name = &seen.target.name;
     let (why, summary) = match memo.trial.as_ref()? {
-        Trial::Reached => return None,
-        Trial::Missed(why) if goal == Goal::Stop => (why, format!("{name} could not be started again, so it is not stopped")),
-        Trial::Missed(why) => (why, format!("{name} cannot be bootstrapped from its pod template")),
+        TrialResult::Reached => return None,
+        TrialResult::Missed(why) if goal == Goal::Stop => {
+            (why, format!("{name} could not be started again, so it is not stopped"))
+        }
+        TrialResult::Missed(why) => (why, format!("{name} cannot be bootstrapped from its pod template")),
         // No server runs, so a failed start interrupts nothing.
-        Trial::Unclear(_) if goal != Goal::Stop => return None,
-        Trial::Unclear(why) => {
+        TrialResult::Unclear(_) if goal != Goal::Stop => return None,
+        TrialResult::Unclear(why) => {
             (why, format!("{name} might not start again, so it is not stopped: in a trial its start program started no server"))
         }
     };

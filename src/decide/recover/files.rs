@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::decide::election::{At, Candidate, Election, elect};
 use crate::decide::helper::StateChange;
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
@@ -26,7 +26,7 @@ pub fn at_rest(seen: &Snapshot, files: &BTreeMap<Ordinal, Disk>) -> Snapshot {
     let member = |disk: &Disk| Member {
         pod: None,
         server: Fact::Unknown(Why::NotRunning("its pod was stopped".to_owned())),
-        files: Fact::Known(Disk { process: Process::None, ..disk.clone() }),
+        files: Fact::Known(Disk { process: ServerProcess::None, ..disk.clone() }),
     };
     Snapshot { members: files.iter().map(|(ordinal, disk)| (*ordinal, member(disk))).collect(), ..seen.clone() }
 }

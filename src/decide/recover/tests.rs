@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::decide::election::Outcome;
+use crate::decide::election::ElectionOutcome;
 use crate::decide::operation::decide;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::memo::{Choice, Memo};
@@ -12,7 +12,7 @@ use crate::decide::rules::{galera as rule, kubernetes};
 use crate::decide::verdict::tests::galera::{
     all_crash, inconsistent, limbo, no_member_primary, no_sql_after_crash, non_primary, out_of_view, transfer, two_left, zombie,
 };
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::gvwstate::Gvwstate;
@@ -33,7 +33,7 @@ fn directory(seqno: Option<u64>) -> Disk {
     let Fact::Known(mut disk) = seen.members[&Ordinal(0)].files.clone() else { panic!("files") };
     let state = Grastate { version: Some("2.1".to_owned()), uuid: HISTORY, seqno, safe_to_bootstrap: Some(false) };
     disk.grastate = StateFile::Parsed(state);
-    disk.process = Process::None;
+    disk.process = ServerProcess::None;
     if seqno.is_some() {
         disk.gvwstate = StateFile::Absent;
     }
@@ -54,7 +54,7 @@ fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
     assert_eq!(writes(Ordinal(1), &none, &files), BTreeMap::new(), "no position, nothing to write");
     let told: BTreeMap<Ordinal, Recovered> = [(0, 57), (1, 60), (2, 58)].map(|(n, at)| (Ordinal(n), recovered(at))).into();
     let election = elect_at_rest(&seen, &files, &told);
-    assert!(matches!(election.outcome, Outcome::Elected { ordinal: Ordinal(1), .. }), "{:?}", election.outcome);
+    assert!(matches!(election.outcome, ElectionOutcome::Elected { ordinal: Ordinal(1), .. }), "{:?}", election.outcome);
     let written: Vec<(u32, Option<u64>, Option<bool>)> = writes(Ordinal(1), &election, &files)
         .into_iter()
         .map(|(ordinal, change)| {
@@ -103,7 +103,7 @@ fn a_member_that_was_primary_apart_from_the_bootstrap_node_takes_an_sst() {
     let StateFile::Parsed(state) = &mut files.get_mut(&Ordinal(2)).unwrap().grastate else { panic!("parsed") };
     state.safe_to_bootstrap = Some(true);
     let election = elect_at_rest(&seen, &files, &BTreeMap::new());
-    assert!(matches!(election.outcome, Outcome::Elected { ordinal: Ordinal(0), .. }), "{:?}", election.outcome);
+    assert!(matches!(election.outcome, ElectionOutcome::Elected { ordinal: Ordinal(0), .. }), "{:?}", election.outcome);
     let written = writes(Ordinal(0), &election, &files);
     let apart = written[&Ordinal(2)].after.as_ref().unwrap();
     assert_eq!((apart.uuid, apart.seqno, apart.safe_to_bootstrap), (Uuid::nil(), None, Some(false)));
@@ -139,7 +139,7 @@ fn nothing_is_written_into_what_must_not_be_trusted() {
     files.get_mut(&Ordinal(1)).unwrap().grastate = StateFile::Empty;
     let told: BTreeMap<Ordinal, Recovered> = [(1, 58), (2, 58)].map(|(n, at)| (Ordinal(n), recovered(at))).into();
     let election = elect_at_rest(&seen, &files, &told);
-    assert!(matches!(election.outcome, Outcome::Elected { ordinal: Ordinal(0), .. }), "A3: {:?}", election.outcome);
+    assert!(matches!(election.outcome, ElectionOutcome::Elected { ordinal: Ordinal(0), .. }), "A3: {:?}", election.outcome);
     assert_eq!(writes(Ordinal(0), &election, &files).into_keys().collect::<Vec<_>>(), [Ordinal(0)]);
 }
 

@@ -162,18 +162,18 @@ const CRITICAL: &[&Rule] = &[
 ];
 
 /// How much a rule weighs in the order of findings and in the state.
-fn weight(rule: &Rule) -> Weight {
+fn weight(rule: &Rule) -> FindingWeight {
     match rule.severity {
-        _ if CRITICAL.iter().any(|critical| critical.code == rule.code) => Weight::Critical,
-        Severity::Error => Weight::Error,
-        Severity::Warning if rule.is_unseen() => Weight::Unseen,
-        Severity::Warning => Weight::Warning,
-        Severity::Info => Weight::Info,
+        _ if CRITICAL.iter().any(|critical| critical.code == rule.code) => FindingWeight::Critical,
+        Severity::Error => FindingWeight::Error,
+        Severity::Warning if rule.is_unseen() => FindingWeight::Unseen,
+        Severity::Warning => FindingWeight::Warning,
+        Severity::Info => FindingWeight::Info,
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Weight {
+enum FindingWeight {
     Info,
     Warning,
     Unseen,
@@ -185,20 +185,20 @@ fn state(scene: &Scene, findings: &[Finding]) -> State {
     let blind = scene.wanted().any(|ordinal| matches!(scene.standing(ordinal), Standing::Unseen(_)));
     let none_is_up = scene.wanted().all(|ordinal| scene.standing(ordinal) != Standing::Up);
     match findings.iter().map(|finding| weight(finding.rule)).max() {
-        Some(Weight::Critical) => State::Critical,
-        Some(Weight::Error) if (none_is_up && !blind) || clients::are_turned_away(scene) => State::Critical,
-        Some(Weight::Error) => State::Degraded,
-        Some(Weight::Unseen) => State::Unknown,
+        Some(FindingWeight::Critical) => State::Critical,
+        Some(FindingWeight::Error) if (none_is_up && !blind) || clients::are_turned_away(scene) => State::Critical,
+        Some(FindingWeight::Error) => State::Degraded,
+        Some(FindingWeight::Unseen) => State::Unknown,
         _ if blind => State::Unknown,
-        Some(Weight::Warning) => State::Degraded,
-        Some(Weight::Info) | None => State::Healthy,
+        Some(FindingWeight::Warning) => State::Degraded,
+        Some(FindingWeight::Info) | None => State::Healthy,
     }
 }
 
 /// `Degraded: 2 of 3 members Synced in one primary component; the server of db-2 is crash-looping (2 more findings)`.
 fn headline(scene: &Scene, state: State, findings: &[Finding]) -> String {
     let shape = galera::shape(scene).or_else(|| replication::shape(scene));
-    let worst = findings.first().filter(|finding| weight(finding.rule) > Weight::Info && state != State::Healthy);
+    let worst = findings.first().filter(|finding| weight(finding.rule) > FindingWeight::Info && state != State::Healthy);
     let parts: Vec<String> = match (state, worst) {
         (State::Critical, Some(worst)) => vec![worst.summary.clone()],
         (_, Some(worst)) => shape.into_iter().chain([worst.summary.clone()]).collect(),

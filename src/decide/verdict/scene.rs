@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::decide::exit::{Standing, database, standing};
-use crate::model::disk::{Disk, Process};
+use crate::model::disk::{Disk, ServerProcess};
 use crate::model::fact::Why;
 use crate::model::galera::Groups;
 use crate::model::kubernetes::{Container, NodeReady, Pod};
 use crate::model::names::Ordinal;
-use crate::model::operator::{Mode, OperatorView};
+use crate::model::operator::{ClusterMode, OperatorView};
 use crate::model::server::Server;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
@@ -95,7 +95,7 @@ impl<'a> Scene<'a> {
     pub(super) fn is_kept_by_operator(&self) -> bool {
         let manager = &self.seen.objects.manager;
         let owned = manager.operator().is_some_and(|operator| operator.owns);
-        owned && manager.view().is_none_or(|view| view.spec.mode == Mode::Replication && !view.spec.suspended)
+        owned && manager.view().is_none_or(|view| view.spec.mode == ClusterMode::Replication && !view.spec.suspended)
     }
 
     /// The operator's maintenance mode keeps every server read-only.
@@ -138,8 +138,8 @@ pub(super) fn verb<T>(names: &[T], one: &'static str, several: &'static str) -> 
 /// The server process of a container, for evidence.
 pub(super) fn process(disk: &Disk) -> String {
     match &disk.process {
-        Process::None => "none runs".to_owned(),
-        Process::Running { pid, state, listening } => {
+        ServerProcess::None => "none runs".to_owned(),
+        ServerProcess::Running { pid, state, listening } => {
             let ports: Vec<String> = listening.iter().map(u16::to_string).collect();
             let ports = if ports.is_empty() { "no port".to_owned() } else { format!("port {}", ports.join(", ")) };
             format!("pid {pid}, state {state}, listens on {ports}")

@@ -16,7 +16,7 @@ use super::prune::{Fate, Leftover, Mounts, Survivors, apart, fate, leftovers, su
 use super::{data_template, data_volume};
 
 /// What was read of one namespace.
-pub struct Seen<'a> {
+pub struct NamespaceVolumes<'a> {
     pub namespace: &'a str,
     /// Clusters, with files of left-over volumes where they were read.
     pub clusters: &'a [Snapshot],
@@ -39,7 +39,7 @@ pub struct Entry {
     pub used: Fact<u64>,
     pub stands: Stands,
     pub reclaim: Fact<String>,
-    pub verdict: Verdict,
+    pub verdict: VolumeVerdict,
 }
 
 /// The position of the data on a volume.
@@ -57,7 +57,7 @@ pub enum Stands {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum VolumeVerdict {
     InUse,
     /// It belongs to a member whose pod does not exist now.
     Wanted,
@@ -70,11 +70,11 @@ pub enum Verdict {
 
 /// The PVCs of all clusters, also of those that no longer exist, by their names and labels.
 #[must_use]
-pub fn entries(seen: &Seen<'_>, only: Option<&str>) -> Vec<Entry> {
+pub fn entries(seen: &NamespaceVolumes<'_>, only: Option<&str>) -> Vec<Entry> {
     let sets: Vec<&StatefulSet> = seen.clusters.iter().map(|cluster| &cluster.objects.stateful_set).collect();
     let all = seen.sets.known().ok();
-    let judged: BTreeMap<&str, Judged> =
-        seen.clusters.iter().map(|cluster| (cluster.target.name.as_str(), Judged::of(cluster, seen))).collect();
+    let judged: BTreeMap<&str, LeftoverAssessment> =
+        seen.clusters.iter().map(|cluster| (cluster.target.name.as_str(), LeftoverAssessment::of(cluster, seen))).collect();
     let entry = |volume: &Volume| {
         let belongs = belongs(volume, &sets, all).filter(|found| only.is_none_or(|only| only == found.set))?;
         let cluster = seen.clusters.iter().find(|cluster| cluster.target.name == belongs.set);
@@ -89,13 +89,13 @@ pub fn entries(seen: &Seen<'_>, only: Option<&str>) -> Vec<Entry> {
 }
 
 /// The left-over volumes of a cluster, compared with its members.
-struct Judged {
+struct LeftoverAssessment {
     survivors: Result<Survivors, Vec<String>>,
     leftovers: Vec<Leftover>,
 }
 
-impl Judged {
-    fn of(cluster: &Snapshot, seen: &Seen<'_>) -> Self {
+impl LeftoverAssessment {
+    fn of(cluster: &Snapshot, seen: &NamespaceVolumes<'_>) -> Self {
         let mut leftovers = leftovers(cluster, seen.volumes, seen.mounts);
         for left in &mut leftovers {
             if let Some(member) = cluster.members.get(&left.ordinal).filter(|member| member.pod.is_none()) {
@@ -105,24 +105,30 @@ impl Judged {
         Self { survivors: survivors(cluster), leftovers }
     }
 
-    fn verdict(&self, volume: &Volume) -> Verdict {
+    fn verdict(&self, volume: &Volume) -> VolumeVerdict {
         let of = |left: &&Leftover| left.claims.iter().any(|claim| claim.uid == volume.uid);
-        let Some(left) = self.leftovers.iter().find(of) else { return Verdict::Wanted };
+        let Some(left) = self.leftovers.iter().find(of) else { return VolumeVerdict::Wanted };
         let members = match &self.survivors {
             Ok(members) => members,
-            Err(why) => return Verdict::Keep(format!("the cluster is not healthy: {}", why.join("; "))),
+            Err(why) => return VolumeVerdict::Keep(format!("the cluster is not healthy: {}", why.join("; "))),
         };
         match fate(left, apart(&self.leftovers, members), members, &[]) {
             _ if left.files == Fact::Unknown(Why::NotAsked) && left.used_by.known().is_ok_and(BTreeSet::is_empty) => {
-                Verdict::Keep("its data was not read; --inspect reads it".to_owned())
+                VolumeVerdict::Keep("its data was not read; --inspect reads it".to_owned())
             }
-            Fate::Goes { because, .. } => Verdict::MayGo(because),
-            Fate::Stays { because, .. } => Verdict::Keep(because),
+            Fate::Goes { because, .. } => VolumeVerdict::MayGo(because),
+            Fate::Stays { because, .. } => VolumeVerdict::Keep(because),
         }
     }
 }
 
-fn of(volume: &Volume, belongs: Belongs, cluster: Option<&Snapshot>, seen: &Seen<'_>, judged: &BTreeMap<&str, Judged>) -> Entry {
+fn of(
+    volume: &Volume,
+    belongs: Belongs,
+    cluster: Option<&Snapshot>,
+    seen: &NamespaceVolumes<'_>,
+    judged: &BTreeMap<&str, LeftoverAssessment>,
+) -> Entry {
     let mounted_by = seen.mounts.clone().map(|mounts| mounts.get(&volume.name).cloned().unwrap_or_default());
     let member = cluster.and_then(|cluster| cluster.members.get(&belongs.ordinal));
     let replicas = cluster.map_or(0, |cluster| cluster.objects.stateful_set.replicas);
@@ -141,23 +147,23 @@ fn of(volume: &Volume, belongs: Belongs, cluster: Option<&Snapshot>, seen: &Seen
         |pods| !pods.is_empty(),
     );
     let verdict = match (&belongs.by, judged.get(belongs.set.as_str())) {
-        _ if volume.deletion.is_some() => Verdict::Going(rescue(volume, seen.reclaim)),
+        _ if volume.deletion.is_some() => VolumeVerdict::Going(rescue(volume, seen.reclaim)),
         (By::PodTemplate(_), _) if replicas == 0 => {
-            Verdict::Keep(format!("{} mounts it when it is scaled up again: its data may exist nowhere else", belongs.set))
+            VolumeVerdict::Keep(format!("{} mounts it when it is scaled up again: its data may exist nowhere else", belongs.set))
         }
         (By::Template(_) | By::PodTemplate(_), _) if wanted => {
             if is_mounted {
-                Verdict::InUse
+                VolumeVerdict::InUse
             } else {
-                Verdict::Wanted
+                VolumeVerdict::Wanted
             }
         }
         (By::Template(_), Some(judged)) => judged.verdict(volume),
-        _ if is_mounted => Verdict::InUse,
+        _ if is_mounted => VolumeVerdict::InUse,
         (By::Label(label), _) => {
-            Verdict::Keep(format!("no StatefulSet uses it now, so there is no member to compare it with ({label})"))
+            VolumeVerdict::Keep(format!("no StatefulSet uses it now, so there is no member to compare it with ({label})"))
         }
-        _ => Verdict::Keep(format!(
+        _ => VolumeVerdict::Keep(format!(
             "only its name suggests a former StatefulSet {}; it may belong to another application",
             belongs.set
         )),

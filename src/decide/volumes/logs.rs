@@ -14,7 +14,7 @@ const POD: &str = "{pod}";
 
 /// All servers log what they replicate, so a volume of the same StatefulSet has nothing that is not in its own log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Logs {
+pub struct BinlogHistory {
     /// What the primary has logged, by domain and server, since its first transaction.
     pub primary: GtidState,
     /// The position of each replica. None of them has anything that the primary lacks.
@@ -26,10 +26,10 @@ pub struct Logs {
 /// Whether the volumes of stopped members can be compared with the running members: by the state files of Galera, or by these logs.
 #[must_use]
 pub fn are_comparable(seen: &Snapshot) -> bool {
-    Topology::of(seen) == Topology::Galera || matches!(Logs::of(seen), Ok(Ok(_)))
+    Topology::of(seen) == Topology::Galera || matches!(BinlogHistory::of(seen), Ok(Ok(_)))
 }
 
-impl Logs {
+impl BinlogHistory {
     /// `Ok(Err)`: they cannot be compared with a log, and why.
     ///
     /// # Errors
@@ -140,8 +140,8 @@ mod tests {
     use crate::model::server::Gtids;
     use crate::model::testing::{gtids, healthy_replication, server_of, silence, single};
 
-    fn of(seen: &Snapshot) -> Logs {
-        Logs::of(seen).unwrap().unwrap()
+    fn of(seen: &Snapshot) -> BinlogHistory {
+        BinlogHistory::of(seen).unwrap().unwrap()
     }
 
     fn state(text: &str) -> GtidState {
@@ -164,17 +164,17 @@ mod tests {
     fn a_primary_without_its_first_binary_logs_cannot_be_compared() {
         let mut seen = healthy_replication();
         server_of(&mut seen, 0).gtid = gtids("0-10-4000", "0-12-3599");
-        assert!(Logs::of(&seen).unwrap().unwrap_err().contains("does not go back far enough"));
+        assert!(BinlogHistory::of(&seen).unwrap().unwrap_err().contains("does not go back far enough"));
         server_of(&mut seen, 0).gtid = gtids("0-10-4000", "");
         server_of(&mut seen, 1).gtid = Gtids { binlog_state: state("0-10-4000,0-11-4001"), ..gtids("0-11-4001", "0-10-4000") };
-        assert!(Logs::of(&seen).unwrap().unwrap_err().contains("db-1 has transactions"));
+        assert!(BinlogHistory::of(&seen).unwrap().unwrap_err().contains("db-1 has transactions"));
         let id = server_of(&mut seen, 0).server_id;
         server_of(&mut seen, 0).gtid = gtids(&format!("0-{id}-4000"), "");
         server_of(&mut seen, 1).gtid = gtids(&format!("0-{id}-4003"), &format!("0-{id}-4003"));
         server_of(&mut seen, 2).gtid = gtids(&format!("0-{id}-4001"), &format!("0-{id}-4001"));
-        assert!(Logs::of(&seen).unwrap().is_ok(), "the primary was queried first");
+        assert!(BinlogHistory::of(&seen).unwrap().is_ok(), "the primary was queried first");
         silence(&mut seen, 1);
-        assert!(Logs::of(&seen).is_err());
+        assert!(BinlogHistory::of(&seen).is_err());
     }
 
     #[test]
@@ -190,20 +190,20 @@ mod tests {
         let logs = of(&seen);
         assert!(logs.ended("db-3", &found(&["db-3-bin"])).is_ok() && logs.ended("db-3", &found(&["db-2-bin"])).is_err());
         server_of(&mut seen, 1).binlog.basename = Some("/logs/db-1-bin".to_owned());
-        assert!(Logs::of(&seen).unwrap().unwrap_err().contains("outside of its data directory, in /logs"));
+        assert!(BinlogHistory::of(&seen).unwrap().unwrap_err().contains("outside of its data directory, in /logs"));
         server_of(&mut seen, 1).binlog.basename = None;
-        assert!(Logs::of(&seen).unwrap().is_err());
+        assert!(BinlogHistory::of(&seen).unwrap().is_err());
     }
 
     #[test]
     fn a_log_in_innodb_cannot_be_compared_with_files() {
         let mut seen = healthy_replication();
         server_of(&mut seen, 1).binlog.in_innodb = true;
-        assert!(Logs::of(&seen).unwrap().unwrap_err().contains("in InnoDB"));
+        assert!(BinlogHistory::of(&seen).unwrap().unwrap_err().contains("in InnoDB"));
     }
 
     #[test]
     fn one_server_alone_may_have_had_replicas() {
-        assert!(Logs::of(&single()).unwrap().is_ok());
+        assert!(BinlogHistory::of(&single()).unwrap().is_ok());
     }
 }

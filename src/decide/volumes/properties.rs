@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use uuid::Uuid;
 
 use crate::decide::operation::plan::Loss;
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::gvwstate::Gvwstate;
@@ -95,7 +95,7 @@ fn worlds() -> impl Strategy<Value = World> {
 
 fn files(truth: Option<Truth>, told: FileEvidence, marked: bool) -> Fact<Disk> {
     let Some(truth) = truth else {
-        return Fact::Known(Disk { empty: true, initialised: false, process: Process::None, ..disk(None) });
+        return Fact::Known(Disk { empty: true, initialised: false, process: ServerProcess::None, ..disk(None) });
     };
     let state = |uuid: Uuid, seqno: Option<u64>| {
         StateFile::Parsed(Grastate { version: None, uuid, seqno, safe_to_bootstrap: Some(false) })
@@ -124,7 +124,7 @@ fn files(truth: Option<Truth>, told: FileEvidence, marked: bool) -> Fact<Disk> {
         FileEvidence::Runs => (state(truth.history, Some(0)), StateFile::Absent),
         FileEvidence::NotRead => return Fact::Unknown(Why::NotRunning("its node does not respond".to_owned())),
     };
-    let process = if matches!(told, FileEvidence::Runs) { disk(None).process } else { Process::None };
+    let process = if matches!(told, FileEvidence::Runs) { disk(None).process } else { ServerProcess::None };
     let transfer_markers = if marked { vec!["sst_in_progress".to_owned()] } else { Vec::new() };
     Fact::Known(Disk { grastate, gvwstate, process, transfer_markers, ..disk(None) })
 }

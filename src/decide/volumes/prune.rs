@@ -21,7 +21,7 @@ use crate::model::topology::Topology;
 use crate::model::volumes::{Holds, Volume};
 
 use super::data_template;
-use super::logs::Logs;
+use super::logs::BinlogHistory;
 
 /// The pods that mount each PVC.
 pub type Mounts = BTreeMap<String, BTreeSet<String>>;
@@ -46,7 +46,7 @@ pub enum Survivors {
     /// Every write set of `state_uuid` up to `committed`.
     Galera { state_uuid: Uuid, committed: u64 },
     /// What they have replicated.
-    Replication { logs: Logs },
+    Replication { logs: BinlogHistory },
     /// The files of a stopped server cannot be compared with it, and why.
     Other(String),
 }
@@ -168,7 +168,7 @@ pub fn survivors(seen: &Snapshot) -> Result<Survivors, Vec<String>> {
         _ if !wrong.is_empty() => Err(wrong),
         Topology::Unknown { .. } => Err(vec!["it is unknown what kind of cluster this is".to_owned()]),
         Topology::Galera => of_galera(seen).map_err(|why| vec![why]),
-        Topology::Replication { .. } => Ok(match Logs::of(seen) {
+        Topology::Replication { .. } => Ok(match BinlogHistory::of(seen) {
             Ok(Ok(logs)) => Survivors::Replication { logs },
             Ok(Err(why)) => Survivors::Other(why),
             Err(why) => Survivors::Other(why.to_string()),

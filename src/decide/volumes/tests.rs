@@ -8,7 +8,7 @@ use crate::decide::finding::NextCommand;
 use crate::decide::operation::custody::{Autoscaler, Custody};
 use crate::decide::operation::plan::{Loss, Refusal};
 use crate::decide::operation::testing::UNMANAGED;
-use crate::model::disk::{Process, StateFile};
+use crate::model::disk::{ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{Mount, VolumeSource};
@@ -24,8 +24,8 @@ use crate::model::volumes::{StorageClass, Volume};
 use super::belongs::{By, belongs};
 use super::data_template;
 use super::expand::{Expansion, expansion, is_shown};
-use super::list::{Seen, Stands, Verdict, entries};
-use super::logs::Logs;
+use super::list::{NamespaceVolumes, Stands, VolumeVerdict, entries};
+use super::logs::BinlogHistory;
 use super::prune::{
     Fate, Leftover, Mounts, Survivors, fate, leftovers, of_the_set, same_history, survivors, survivors_of_both, to_read,
 };
@@ -130,20 +130,21 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
         assert_eq!(leftovers(seen, &volumes, &mounts), []);
         let (sets, reclaim) = (Fact::Known(BTreeSet::from(["db".to_owned()])), Fact::Known(BTreeMap::new()));
         let clusters = std::slice::from_ref(seen);
-        let seen = Seen { namespace: "shop", clusters, volumes: &volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim };
+        let seen =
+            NamespaceVolumes { namespace: "shop", clusters, volumes: &volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim };
         let [entry] = &entries(&seen, None)[..] else { panic!("one PVC belongs to db") };
         (entry.stands.clone(), entry.used.known().is_ok(), entry.verdict.clone())
     };
     let alone = with_named_claim(single());
     let (stands, is_measured, verdict) = of(&alone, &["db-0"]);
-    assert!(matches!(stands, Stands::Gtid(_)) && is_measured && verdict == Verdict::InUse, "{stands:?} {verdict:?}");
+    assert!(matches!(stands, Stands::Gtid(_)) && is_measured && verdict == VolumeVerdict::InUse, "{stands:?} {verdict:?}");
     let shared = with_named_claim(healthy_galera());
     let (stands, _, verdict) = of(&shared, &["db-0", "db-1", "db-2"]);
-    assert!(matches!(stands, Stands::Unknown(_)) && verdict == Verdict::InUse, "each pod has its own folder: {stands:?}");
+    assert!(matches!(stands, Stands::Unknown(_)) && verdict == VolumeVerdict::InUse, "each pod has its own folder: {stands:?}");
     let mut stopped = alone.clone();
     stopped.objects.stateful_set.replicas = 0;
     stopped.members.clear();
-    assert!(matches!(of(&stopped, &[]).2, Verdict::Keep(why) if why.contains("nowhere else")));
+    assert!(matches!(of(&stopped, &[]).2, VolumeVerdict::Keep(why) if why.contains("nowhere else")));
 
     let Expansion::Refuse(refusal) = expansion(&alone, &volumes, &[], &"20Gi".parse().unwrap()).unwrap() else {
         panic!("it expands")
@@ -394,20 +395,26 @@ fn the_list_shows_what_is_known_of_each_pvc() {
     let reclaim = Fact::Unknown(Why::Forbidden("get persistentvolumes".to_owned()));
     let list = |seen: &Snapshot, only: Option<&str>| {
         let clusters = [seen.clone()];
-        let seen =
-            Seen { namespace: "shop", clusters: &clusters, volumes: &all, mounts: &mounted, sets: &sets, reclaim: &reclaim };
+        let seen = NamespaceVolumes {
+            namespace: "shop",
+            clusters: &clusters,
+            volumes: &all,
+            mounts: &mounted,
+            sets: &sets,
+            reclaim: &reclaim,
+        };
         entries(&seen, only)
     };
     let found = list(&seen, None);
-    let verdicts: Vec<(&str, &Verdict)> = found.iter().map(|entry| (entry.volume.name.as_str(), &entry.verdict)).collect();
-    assert_eq!(verdicts[0], ("data-db-0", &Verdict::InUse));
+    let verdicts: Vec<(&str, &VolumeVerdict)> = found.iter().map(|entry| (entry.volume.name.as_str(), &entry.verdict)).collect();
+    assert_eq!(verdicts[0], ("data-db-0", &VolumeVerdict::InUse));
     assert!(matches!(found[0].stands, Stands::Galera { .. }) && found[0].used.known().is_ok());
-    assert!(matches!(verdicts[3], ("data-db-3", Verdict::Keep(why)) if why.contains("--inspect")), "{verdicts:?}");
+    assert!(matches!(verdicts[3], ("data-db-3", VolumeVerdict::Keep(why)) if why.contains("--inspect")), "{verdicts:?}");
     assert!(
-        matches!(verdicts[4], ("storage-gone-0", Verdict::Keep(why)) if why.contains("pvc.k8s.mariadb.com/role")),
+        matches!(verdicts[4], ("storage-gone-0", VolumeVerdict::Keep(why)) if why.contains("pvc.k8s.mariadb.com/role")),
         "{verdicts:?}"
     );
-    assert!(matches!(verdicts[5], ("data-old-0", Verdict::Keep(why)) if why.contains("only its name")), "{verdicts:?}");
+    assert!(matches!(verdicts[5], ("data-old-0", VolumeVerdict::Keep(why)) if why.contains("only its name")), "{verdicts:?}");
     assert_eq!(list(&seen, Some("db")).len(), 4);
     assert!(found.iter().all(|entry| matches!(entry.reclaim, Fact::Unknown(Why::Forbidden(_)))));
     // Its data was read, and it can be deleted; or it cannot, because a member is down.
@@ -415,12 +422,12 @@ fn the_list_shows_what_is_known_of_each_pvc() {
     seen = to_read(&seen, &left);
     let uuid = galera_of(&mut seen, 0).status.cluster_state_uuid;
     let state = Grastate { version: None, uuid, seqno: Some(1), safe_to_bootstrap: Some(false) };
-    let files = crate::model::disk::Disk { grastate: StateFile::Parsed(state), process: Process::None, ..disk(None) };
+    let files = crate::model::disk::Disk { grastate: StateFile::Parsed(state), process: ServerProcess::None, ..disk(None) };
     seen.members.get_mut(&Ordinal(3)).unwrap().files = Fact::Known(files);
     let entry = list(&seen, Some("db")).pop().unwrap();
-    assert!(matches!(entry.verdict, Verdict::MayGo(_)) && entry.stands == Stands::Galera { uuid, seqno: 1 }, "{entry:?}");
+    assert!(matches!(entry.verdict, VolumeVerdict::MayGo(_)) && entry.stands == Stands::Galera { uuid, seqno: 1 }, "{entry:?}");
     silence(&mut seen, 1);
-    assert!(matches!(list(&seen, Some("db")).pop().unwrap().verdict, Verdict::Keep(why) if why.contains("db-1")));
+    assert!(matches!(list(&seen, Some("db")).pop().unwrap().verdict, VolumeVerdict::Keep(why) if why.contains("db-1")));
 }
 
 /// `whenDeleted: Delete` marks the PVCs of a deleted StatefulSet, and they are deleted when its last pods end.
@@ -431,11 +438,12 @@ fn the_data_of_a_pvc_that_is_being_deleted_can_still_be_kept() {
     let verdict = |policy: &str| {
         let reclaim = Fact::Known(BTreeMap::from([("pv-storage-gone-0".to_owned(), policy.to_owned())]));
         let (mounts, sets, volumes) = (mounts(&[]), Fact::Known(BTreeSet::new()), std::slice::from_ref(&going));
-        let seen = Seen { namespace: "shop", clusters: &[], volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim };
+        let seen =
+            NamespaceVolumes { namespace: "shop", clusters: &[], volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim };
         entries(&seen, None).pop().unwrap().verdict
     };
-    assert!(matches!(verdict("Delete"), Verdict::Going(Some(how)) if how.contains("patch pv pv-storage-gone-0 -p '{")));
-    assert_eq!(verdict("Retain"), Verdict::Going(None));
+    assert!(matches!(verdict("Delete"), VolumeVerdict::Going(Some(how)) if how.contains("patch pv pv-storage-gone-0 -p '{")));
+    assert_eq!(verdict("Retain"), VolumeVerdict::Going(None));
 }
 
 /// The binary log of a replica that stopped gracefully shows the data on its volume.
@@ -443,14 +451,14 @@ fn the_data_of_a_pvc_that_is_being_deleted_can_still_be_kept() {
 fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
     let with = |logged: Option<&str>| {
         let mut files = disk(None);
-        (files.process, files.grastate) = (Process::None, StateFile::Absent);
+        (files.process, files.grastate) = (ServerProcess::None, StateFile::Absent);
         files.logged = logged.map(|state| ("binlog".to_owned(), state.parse().unwrap())).into_iter().collect();
         let left = leftovers(&healthy_replication(), &volumes(4), &mounts(&[])).remove(0);
         Leftover { files: Fact::Known(files), ..left }
     };
     let logs = |primary: &str, replica: &str| {
         let replicas = [("db-1".to_owned(), replica.parse().unwrap())].into();
-        Survivors::Replication { logs: Logs { primary: primary.parse().unwrap(), replicas, name: "binlog".to_owned() } }
+        Survivors::Replication { logs: BinlogHistory { primary: primary.parse().unwrap(), replicas, name: "binlog".to_owned() } }
     };
     let members = logs("0-1-120,0-2-100", "0-1-110");
     let judged = |logged: Option<&str>, members: &Survivors| match fate(&with(logged), None, members, &[]) {

@@ -9,7 +9,7 @@ use crate::model::fact::Fact;
 /// One backup object of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Backup {
+pub struct OperatorBackup {
     pub kind: BackupKind,
     pub name: String,
     pub uid: String,
@@ -73,7 +73,7 @@ pub enum RunEnd {
     Failed { at: Option<Timestamp>, why: String },
 }
 
-impl Backup {
+impl OperatorBackup {
     /// When it last succeeded, by its jobs or, if none exists any more, by its condition. This only shows that a file was written, not that
     /// it can be restored.
     #[must_use]
@@ -104,7 +104,7 @@ impl Backup {
     }
 }
 
-impl Backup {
+impl OperatorBackup {
     /// An upper bound of the time between two runs, in hours; `None`: it has no schedule, or one that is not understood.
     #[must_use]
     pub fn interval_hours(&self) -> Option<i64> {
@@ -166,12 +166,12 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(
-                Backup { schedule: Some(schedule.to_owned()), ..backup(None, vec![]) }.interval_hours(),
+                OperatorBackup { schedule: Some(schedule.to_owned()), ..backup(None, vec![]) }.interval_hours(),
                 hours,
                 "{schedule}"
             );
         }
-        assert_eq!(Backup { schedule: None, ..backup(None, vec![]) }.interval_hours(), None);
+        assert_eq!(OperatorBackup { schedule: None, ..backup(None, vec![]) }.interval_hours(), None);
     }
 
     fn at(hour: i8) -> Option<Timestamp> {
@@ -182,7 +182,7 @@ mod tests {
         BackupRun { job: format!("nightly-{hour}"), started: at(hour), end }
     }
 
-    fn backup(complete: Option<(bool, &str, &str)>, runs: Vec<BackupRun>) -> Backup {
+    fn backup(complete: Option<(bool, &str, &str)>, runs: Vec<BackupRun>) -> OperatorBackup {
         let complete = complete.map(|(holds, reason, message)| Condition {
             name: "Complete".into(),
             holds: Some(holds),
@@ -190,7 +190,7 @@ mod tests {
             message: message.into(),
             since: at(9),
         });
-        Backup {
+        OperatorBackup {
             kind: BackupKind::Physical,
             name: "nightly".into(),
             uid: "1".into(),

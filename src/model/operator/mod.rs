@@ -7,7 +7,7 @@
 mod backup;
 mod steering;
 
-pub use backup::{Backup, BackupKind, BackupRun, RunEnd};
+pub use backup::{BackupKind, BackupRun, OperatorBackup, RunEnd};
 pub use steering::Steering;
 
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ pub struct OperatorView {
     pub generation: i64,
     pub deletion: Option<Timestamp>,
     pub spec: OperatorSpec,
-    pub status: OperatorStatus,
+    pub status: MariaDbStatus,
 }
 
 /// The spec.
@@ -85,7 +85,7 @@ pub struct OperatorSpec {
     /// `spec.updateStrategy.rollingUpdate.partition`; heeded with `RollingUpdate` only.
     #[serde(default)]
     pub partition: Option<u32>,
-    pub mode: Mode,
+    pub mode: ClusterMode,
     /// `primary.podIndex` of the mode in use: the desired primary.
     pub primary_index: Option<Ordinal>,
     /// `primary.autoFailover`; before 25.10 `automaticFailover`.
@@ -145,7 +145,7 @@ impl fmt::Display for Maintenance {
 /// The requested kind of cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Mode {
+pub enum ClusterMode {
     Galera,
     Replication,
     /// One server.
@@ -155,7 +155,7 @@ pub enum Mode {
 /// The status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OperatorStatus {
+pub struct MariaDbStatus {
     pub conditions: Vec<Condition>,
     pub current_primary: Option<String>,
     pub current_primary_index: Option<Ordinal>,
@@ -216,7 +216,7 @@ impl fmt::Display for Condition {
     }
 }
 
-impl OperatorStatus {
+impl MariaDbStatus {
     #[must_use]
     pub fn condition(&self, name: &str) -> Option<&Condition> {
         self.conditions.iter().find(|condition| condition.name == name)

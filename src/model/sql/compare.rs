@@ -26,7 +26,7 @@ pub enum Matched {
 
 /// A row as each server has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line<'a> {
+pub struct ComparedRow<'a> {
     /// One per server, in the order given; `None`: that server has no such row.
     pub rows: Vec<Option<&'a [Value]>>,
     pub same: bool,
@@ -37,7 +37,7 @@ pub struct Line<'a> {
 pub struct Compared<'a> {
     pub columns: Vec<String>,
     pub matched: Matched,
-    pub lines: Vec<Line<'a>>,
+    pub lines: Vec<ComparedRow<'a>>,
 }
 
 impl Compared<'_> {
@@ -52,7 +52,7 @@ impl Compared<'_> {
 pub fn compare<'a>(sets: &[&'a Set]) -> Compared<'a> {
     let columns = sets.iter().find_map(|set| set.columns.clone()).unwrap_or_default();
     let lines = |rows: Vec<Vec<Option<&'a [Value]>>>, matched| {
-        let line = |rows: Vec<Option<&'a [Value]>>| Line { same: rows.windows(2).all(|pair| pair[0] == pair[1]), rows };
+        let line = |rows: Vec<Option<&'a [Value]>>| ComparedRow { same: rows.windows(2).all(|pair| pair[0] == pair[1]), rows };
         Compared { columns: columns.clone(), matched, lines: rows.into_iter().map(line).collect() }
     };
     let longest = sets.iter().map(|set| set.rows.len()).max().unwrap_or_default();
@@ -91,7 +91,7 @@ mod tests {
         let sets: Vec<&Set> = sets.iter().collect();
         let compared = compare(&sets);
         let cell = |row: &Option<&[Value]>| row.map_or("none".to_owned(), |row| row[1].clone().unwrap_or("NULL".to_owned()));
-        let line = |line: &Line| (line.rows.iter().map(cell).collect::<Vec<_>>().join(" "), line.same);
+        let line = |line: &ComparedRow| (line.rows.iter().map(cell).collect::<Vec<_>>().join(" "), line.same);
         (compared.matched, compared.lines.iter().map(line).collect())
     }
 

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::piece::{Kind, Piece, Quoting, pieces};
+use super::piece::{Piece, PieceKind, Quoting, pieces};
 
 /// Why a statement does not count as reading.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,14 +53,14 @@ pub fn only_reads(statement: &str, quoting: Quoting) -> Result<(), Unfit> {
         return Err(Unfit::Open);
     }
     let read: Vec<Piece> = all.into_iter().filter(Piece::counts).collect();
-    if read.iter().any(|piece| piece.kind == Kind::OpenCode) {
+    if read.iter().any(|piece| piece.kind == PieceKind::OpenCode) {
         return Err(Unfit::CodeInComment);
     }
     if read.iter().any(|piece| piece.is_symbol(";")) {
         return Err(Unfit::Several);
     }
     let inside = read.iter().position(|piece| !piece.is_symbol("(")).unwrap_or(read.len());
-    let verb = read.get(inside).filter(|piece| piece.kind == Kind::Word).map_or("", |piece| piece.text).to_ascii_uppercase();
+    let verb = read.get(inside).filter(|piece| piece.kind == PieceKind::Word).map_or("", |piece| piece.text).to_ascii_uppercase();
     match (verb.as_str(), inside) {
         ("SELECT", _) | ("SHOW" | "EXPLAIN" | "DESCRIBE" | "DESC", 0) => {}
         ("WITH", _) => leads_to_select(&read[inside + 1..])?,
@@ -91,7 +91,7 @@ fn leads_to_select(mut rest: &[Piece]) -> Result<(), Unfit> {
     }
     loop {
         let [name, after @ ..] = rest else { return Err(Unfit::WithoutSelect) };
-        if !matches!(name.kind, Kind::Word | Kind::Name) {
+        if !matches!(name.kind, PieceKind::Word | PieceKind::Name) {
             return Err(Unfit::WithoutSelect);
         }
         let after = group(after).unwrap_or(after);
@@ -135,8 +135,9 @@ fn sets_variables(list: &[Piece]) -> Result<(), Unfit> {
     for assignment in assignments {
         let [at, rest @ ..] = assignment else { return Err(Unfit::SetsMore) };
         let name = rest.iter().take_while(|piece| !piece.is_symbol("=") && !piece.is_symbol(":")).count();
-        let named =
-            rest[..name].iter().all(|piece| matches!(piece.kind, Kind::Word | Kind::Name | Kind::Text) || piece.is_symbol("."));
+        let named = rest[..name]
+            .iter()
+            .all(|piece| matches!(piece.kind, PieceKind::Word | PieceKind::Name | PieceKind::Text) || piece.is_symbol("."));
         if !at.is_symbol("@") || name == 0 || name == rest.len() || !named {
             return Err(Unfit::SetsMore);
         }

@@ -1,13 +1,13 @@
 //! Which statements change only the server that runs them: settings and replication, nothing that is replicated itself.
 
 use super::guard::only_reads;
-use super::piece::{Kind, Piece, Quoting, pieces};
+use super::piece::{Piece, PieceKind, Quoting, pieces};
 
 /// Whether the statement changes at most this server: a guard against mistakes, not against intent, like [`only_reads`].
 #[must_use]
 pub fn only_configures(statement: &str, quoting: Quoting) -> bool {
     let read: Vec<Piece> = pieces(statement, quoting).filter(|piece| piece.counts() || piece.open).collect();
-    if read.iter().any(|piece| piece.open || piece.kind == Kind::OpenCode || piece.is_symbol(";")) {
+    if read.iter().any(|piece| piece.open || piece.kind == PieceKind::OpenCode || piece.is_symbol(";")) {
         return false;
     }
     let is = |at: usize, words: &[&str]| read.get(at).is_some_and(|piece| words.iter().any(|word| piece.is(word)));

@@ -27,7 +27,7 @@ impl Quoting {
 
 /// What a piece is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum PieceKind {
     Space,
     /// Not read by the server.
     Comment,
@@ -47,7 +47,7 @@ pub enum Kind {
 /// A piece of a text. All pieces of a text, one after the other, are the text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Piece<'a> {
-    pub kind: Kind,
+    pub kind: PieceKind,
     pub text: &'a str,
     /// It ends where the text ends, and should not have ended there.
     pub open: bool,
@@ -57,18 +57,18 @@ impl Piece<'_> {
     /// Whether it is this keyword, in any case.
     #[must_use]
     pub fn is(&self, keyword: &str) -> bool {
-        self.kind == Kind::Word && self.text.eq_ignore_ascii_case(keyword)
+        self.kind == PieceKind::Word && self.text.eq_ignore_ascii_case(keyword)
     }
 
     #[must_use]
     pub fn is_symbol(&self, symbol: &str) -> bool {
-        self.kind == Kind::Symbol && self.text == symbol
+        self.kind == PieceKind::Symbol && self.text == symbol
     }
 
     /// Whether the server reads it: neither blank nor comment.
     #[must_use]
     pub fn counts(&self) -> bool {
-        !matches!(self.kind, Kind::Space | Kind::Comment)
+        !matches!(self.kind, PieceKind::Space | PieceKind::Comment)
     }
 }
 
@@ -90,20 +90,20 @@ impl<'a> Iterator for Pieces<'a> {
     fn next(&mut self) -> Option<Piece<'a>> {
         let first = self.rest.chars().next()?;
         let (kind, length) = match first {
-            '\'' => self.quoted(Kind::Text, b'\'', !self.quoting.no_backslash_escapes),
-            '"' if self.quoting.ansi_quotes => self.quoted(Kind::Name, b'"', false),
-            '"' => self.quoted(Kind::Text, b'"', !self.quoting.no_backslash_escapes),
-            '`' => self.quoted(Kind::Name, b'`', false),
-            '#' => (Kind::Comment, self.line()),
-            _ if self.is_dashed() => (Kind::Comment, self.line()),
+            '\'' => self.quoted(PieceKind::Text, b'\'', !self.quoting.no_backslash_escapes),
+            '"' if self.quoting.ansi_quotes => self.quoted(PieceKind::Name, b'"', false),
+            '"' => self.quoted(PieceKind::Text, b'"', !self.quoting.no_backslash_escapes),
+            '`' => self.quoted(PieceKind::Name, b'`', false),
+            '#' => (PieceKind::Comment, self.line()),
+            _ if self.is_dashed() => (PieceKind::Comment, self.line()),
             '/' if self.rest.starts_with("/*") => self.comment(),
             '*' if self.in_code && self.rest.starts_with("*/") => {
                 self.in_code = false;
-                (Kind::CloseCode, Some(2))
+                (PieceKind::CloseCode, Some(2))
             }
-            _ if is_space(first) => (Kind::Space, self.run(is_space)),
-            _ if is_word(first) => (Kind::Word, self.run(is_word)),
-            other => (Kind::Symbol, Some(other.len_utf8())),
+            _ if is_space(first) => (PieceKind::Space, self.run(is_space)),
+            _ if is_word(first) => (PieceKind::Word, self.run(is_word)),
+            other => (PieceKind::Symbol, Some(other.len_utf8())),
         };
         let open = length.is_none();
         let (text, rest) = self.rest.split_at(length.unwrap_or(self.rest.len()));
@@ -128,20 +128,20 @@ impl Pieces<'_> {
         after.is_some_and(|next| next.is_none_or(|c| is_space(c) || c.is_control()))
     }
 
-    fn comment(&mut self) -> (Kind, Option<usize>) {
+    fn comment(&mut self) -> (PieceKind, Option<usize>) {
         let code = ["/*!", "/*M!"].into_iter().find(|start| self.rest.starts_with(start));
         match code {
             Some(start) => {
                 self.in_code = true;
                 let digits = self.rest[start.len()..].bytes().take_while(u8::is_ascii_digit).count();
-                (Kind::OpenCode, Some(start.len() + digits))
+                (PieceKind::OpenCode, Some(start.len() + digits))
             }
-            None => (Kind::Comment, self.rest[2..].find("*/").map(|end| end + 4)),
+            None => (PieceKind::Comment, self.rest[2..].find("*/").map(|end| end + 4)),
         }
     }
 
     /// Up to the closing quote; a doubled one is part of the text.
-    fn quoted(&self, kind: Kind, quote: u8, escapes: bool) -> (Kind, Option<usize>) {
+    fn quoted(&self, kind: PieceKind, quote: u8, escapes: bool) -> (PieceKind, Option<usize>) {
         let bytes = self.rest.as_bytes();
         let mut at = 1;
         while at < bytes.len() {
@@ -172,9 +172,9 @@ mod tests {
 
     use super::*;
 
-    fn told(text: &str, quoting: Quoting) -> Vec<(Kind, &str, bool)> {
+    fn told(text: &str, quoting: Quoting) -> Vec<(PieceKind, &str, bool)> {
         pieces(text, quoting)
-            .filter(|piece| piece.kind != Kind::Space)
+            .filter(|piece| piece.kind != PieceKind::Space)
             .map(|piece| (piece.kind, piece.text, piece.open))
             .collect()
     }
@@ -183,13 +183,21 @@ mod tests {
     fn quotes_are_read_by_the_sql_mode() {
         let text = r#"'a\' b "c\" d"#;
         let usual = told(text, Quoting::default());
-        assert_eq!(usual, [(Kind::Text, r#"'a\' b "c\" d"#, true)]);
+        assert_eq!(usual, [(PieceKind::Text, r#"'a\' b "c\" d"#, true)]);
         let ansi = Quoting::of("STRICT_TRANS_TABLES,ANSI_QUOTES,NO_BACKSLASH_ESCAPES");
         assert_eq!(
             told(text, ansi),
-            [(Kind::Text, r"'a\'", false), (Kind::Word, "b", false), (Kind::Name, r#""c\""#, false), (Kind::Word, "d", false)]
+            [
+                (PieceKind::Text, r"'a\'", false),
+                (PieceKind::Word, "b", false),
+                (PieceKind::Name, r#""c\""#, false),
+                (PieceKind::Word, "d", false)
+            ]
         );
-        assert_eq!(told("'it''s' `a``;`", Quoting::default()), [(Kind::Text, "'it''s'", false), (Kind::Name, "`a``;`", false)]);
+        assert_eq!(
+            told("'it''s' `a``;`", Quoting::default()),
+            [(PieceKind::Text, "'it''s'", false), (PieceKind::Name, "`a``;`", false)]
+        );
     }
 
     #[test]
@@ -197,24 +205,24 @@ mod tests {
         assert_eq!(
             told("1 -- x\n--2 # y ' \n/* ; ' */ /*!50000 a */ /*M!100100 b*/ /*+ hint */", Quoting::default()),
             [
-                (Kind::Word, "1", false),
-                (Kind::Comment, "-- x", false),
-                (Kind::Symbol, "-", false),
-                (Kind::Symbol, "-", false),
-                (Kind::Word, "2", false),
-                (Kind::Comment, "# y ' ", false),
-                (Kind::Comment, "/* ; ' */", false),
-                (Kind::OpenCode, "/*!50000", false),
-                (Kind::Word, "a", false),
-                (Kind::CloseCode, "*/", false),
-                (Kind::OpenCode, "/*M!100100", false),
-                (Kind::Word, "b", false),
-                (Kind::CloseCode, "*/", false),
-                (Kind::Comment, "/*+ hint */", false),
+                (PieceKind::Word, "1", false),
+                (PieceKind::Comment, "-- x", false),
+                (PieceKind::Symbol, "-", false),
+                (PieceKind::Symbol, "-", false),
+                (PieceKind::Word, "2", false),
+                (PieceKind::Comment, "# y ' ", false),
+                (PieceKind::Comment, "/* ; ' */", false),
+                (PieceKind::OpenCode, "/*!50000", false),
+                (PieceKind::Word, "a", false),
+                (PieceKind::CloseCode, "*/", false),
+                (PieceKind::OpenCode, "/*M!100100", false),
+                (PieceKind::Word, "b", false),
+                (PieceKind::CloseCode, "*/", false),
+                (PieceKind::Comment, "/*+ hint */", false),
             ]
         );
-        assert_eq!(told("/* open", Quoting::default()), [(Kind::Comment, "/* open", true)]);
-        assert_eq!(told("--", Quoting::default()), [(Kind::Comment, "--", false)]);
+        assert_eq!(told("/* open", Quoting::default()), [(PieceKind::Comment, "/* open", true)]);
+        assert_eq!(told("--", Quoting::default()), [(PieceKind::Comment, "--", false)]);
     }
 
     proptest! {

@@ -2,7 +2,7 @@
 
 /// What to do with a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Input {
+pub enum ShellInput {
     Leave,
     Help,
     /// Discard the lines typed so far.
@@ -14,21 +14,21 @@ pub enum Input {
 
 /// `before`: the lines of a statement that has not ended.
 #[must_use]
-pub fn read(before: &str, line: &str) -> Input {
+pub fn read(before: &str, line: &str) -> ShellInput {
     let word = line.trim();
     if word.ends_with("\\c") {
-        return Input::Clear;
+        return ShellInput::Clear;
     }
     if !before.is_empty() {
-        return Input::Text(format!("{line}\n"));
+        return ShellInput::Text(format!("{line}\n"));
     }
     match word.trim_end_matches(';').trim_end().to_ascii_lowercase().as_str() {
-        "\\q" | "quit" | "exit" => Input::Leave,
-        "\\h" | "\\?" | "?" | "help" => Input::Help,
-        "" => Input::Nothing,
+        "\\q" | "quit" | "exit" => ShellInput::Leave,
+        "\\h" | "\\?" | "?" | "help" => ShellInput::Help,
+        "" => ShellInput::Nothing,
         // As in the mariadb client: a whole statement without its end.
-        command if command.starts_with("use ") && !word.contains([';', '\\']) => Input::Text(format!("{word};\n")),
-        _ => Input::Text(format!("{line}\n")),
+        command if command.starts_with("use ") && !word.contains([';', '\\']) => ShellInput::Text(format!("{word};\n")),
+        _ => ShellInput::Text(format!("{line}\n")),
     }
 }
 
@@ -38,14 +38,14 @@ mod tests {
 
     #[test]
     fn commands_are_whole_lines_and_everything_else_is_sql() {
-        let text = |text: &str| Input::Text(text.to_owned());
+        let text = |text: &str| ShellInput::Text(text.to_owned());
         for (before, line, expected) in [
-            ("", "\\q", Input::Leave),
-            ("", " EXIT ; ", Input::Leave),
-            ("", "help", Input::Help),
-            ("", "  ", Input::Nothing),
-            ("", ";", Input::Nothing),
-            ("select 1\n", "oops \\c", Input::Clear),
+            ("", "\\q", ShellInput::Leave),
+            ("", " EXIT ; ", ShellInput::Leave),
+            ("", "help", ShellInput::Help),
+            ("", "  ", ShellInput::Nothing),
+            ("", ";", ShellInput::Nothing),
+            ("select 1\n", "oops \\c", ShellInput::Clear),
             ("", "use shop", text("use shop;\n")),
             ("", "use shop;", text("use shop;\n")),
             ("", "use blog\\G", text("use blog\\G\n")),

@@ -1,6 +1,6 @@
 //! Splits a text into its statements.
 
-use super::piece::{Kind, Piece, Quoting, pieces};
+use super::piece::{Piece, PieceKind, Quoting, pieces};
 
 /// The delimiter in the input of the client in the pod. No text of a user contains it.
 pub const CLIENT_DELIMITER: &str = "@@kubectl-mdb@@";
@@ -83,7 +83,7 @@ impl Cutter<'_> {
     fn take(&mut self, at: usize, piece: Piece<'_>) -> Result<usize, Problem> {
         let ahead = &self.text[at..];
         // The delimiter of mariadb-binlog is `/*!*/;`.
-        let outside = matches!(piece.kind, Kind::Symbol | Kind::Word | Kind::OpenCode | Kind::CloseCode);
+        let outside = matches!(piece.kind, PieceKind::Symbol | PieceKind::Word | PieceKind::OpenCode | PieceKind::CloseCode);
         if self.begun.is_none() && piece.is("delimiter") && self.starts_line(at) {
             return self.change_delimiter(at);
         }
@@ -107,7 +107,7 @@ impl Cutter<'_> {
             self.begun.get_or_insert(at);
         }
         // `$` is a part of words, and `END$$` ends a statement all the same.
-        let inside = (piece.kind == Kind::Word).then(|| piece.text.find(self.delimiter.as_str())).flatten();
+        let inside = (piece.kind == PieceKind::Word).then(|| piece.text.find(self.delimiter.as_str())).flatten();
         Ok(at + inside.unwrap_or(piece.text.len()))
     }
 
@@ -154,13 +154,13 @@ pub fn for_client(statement: &str, quoting: Quoting) -> String {
     let mut after_delimiter = false;
     for piece in pieces(statement, quoting) {
         match piece.text.strip_prefix(' ') {
-            Some(rest) if after_delimiter && piece.kind == Kind::Space => {
+            Some(rest) if after_delimiter && piece.kind == PieceKind::Space => {
                 text.push('\n');
                 text.push_str(rest);
             }
             _ => text.push_str(piece.text),
         }
-        after_delimiter = piece.kind == Kind::Word && piece.text.to_ascii_lowercase().ends_with("delimiter");
+        after_delimiter = piece.kind == PieceKind::Word && piece.text.to_ascii_lowercase().ends_with("delimiter");
     }
     text
 }
@@ -234,11 +234,17 @@ mod tests {
     /// What the client in the pod takes for its own: a model of its reader, as narrow as the property needs.
     fn client_commands(text: &str) -> bool {
         pieces(text, Quoting::default())
-            .filter(|piece| !matches!(piece.kind, Kind::Text | Kind::Name | Kind::Comment))
+            .filter(|piece| !matches!(piece.kind, PieceKind::Text | PieceKind::Name | PieceKind::Comment))
             .any(|piece| piece.text.contains('\\'))
             || {
                 let bare: String = pieces(text, Quoting::default())
-                    .map(|piece| if matches!(piece.kind, Kind::Text | Kind::Name | Kind::Comment) { "x" } else { piece.text })
+                    .map(|piece| {
+                        if matches!(piece.kind, PieceKind::Text | PieceKind::Name | PieceKind::Comment) {
+                            "x"
+                        } else {
+                            piece.text
+                        }
+                    })
                     .collect();
                 bare.to_ascii_lowercase().contains("delimiter ")
             }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use super::disk::{Disk, Process, Space, StateFile};
+use super::disk::{Disk, ServerProcess, Space, StateFile};
 use super::fact::{Fact, Obstacle, Why};
 use super::grastate::Grastate;
 use super::gvwstate::Gvwstate;
@@ -18,7 +18,7 @@ use super::replica::{Channel, IoThread};
 use super::server::{Access, Binlog, Connections, Galera, Gtids, Server};
 use super::snapshot::{Member, Objects, Snapshot};
 use super::undertaking::Undertaking;
-use super::wsrep::{Status, ViewMember, parse_options};
+use super::wsrep::{ViewMember, WsrepStatus, parse_options};
 use jiff::Timestamp;
 
 pub(crate) use objects::{claim, operator_view, pod, stateful_set};
@@ -77,7 +77,7 @@ pub(crate) fn healthy_galera() -> Snapshot {
 
 /// One member per status recorded on n1, n2, n3 (`127.0.0.11` …), all in one view.
 pub(crate) fn galera(recorded: &[&str]) -> Snapshot {
-    let statuses: Vec<Status> = recorded.iter().map(|tsv| Status::from_variables(&variables(tsv)).unwrap()).collect();
+    let statuses: Vec<WsrepStatus> = recorded.iter().map(|tsv| WsrepStatus::from_variables(&variables(tsv)).unwrap()).collect();
     let view: Vec<ViewMember> = (0..).zip(&statuses).filter_map(|(ordinal, status)| view_member(ordinal, status)).collect();
     snapshot((0..).zip(statuses).map(|(ordinal, status)| galera_server(ordinal, status, view.clone())))
 }
@@ -88,7 +88,7 @@ pub(crate) fn moment(servers: [&str; 3]) -> Snapshot {
     let mut seen = snapshot((0..).zip(servers).map(|(ordinal, recorded)| match recorded {
         "-" => server(ordinal),
         _ => {
-            let status = Status::from_variables(&variables(&view_fixture(recorded, "status"))).unwrap();
+            let status = WsrepStatus::from_variables(&variables(&view_fixture(recorded, "status"))).unwrap();
             let rows = view_fixture(recorded, "members");
             galera_server(ordinal, status, rows.lines().map(view_row).collect())
         }
@@ -250,7 +250,7 @@ pub(crate) fn member(ordinal: u32, server: Server) -> Member {
 }
 
 /// The row of a member in every other member's table; `None` for a server without a group.
-pub(crate) fn view_member(ordinal: u32, status: &Status) -> Option<ViewMember> {
+pub(crate) fn view_member(ordinal: u32, status: &WsrepStatus) -> Option<ViewMember> {
     Some(ViewMember {
         uuid: status.gcomm_uuid?,
         cluster_uuid: status.cluster_state_uuid,
@@ -260,7 +260,7 @@ pub(crate) fn view_member(ordinal: u32, status: &Status) -> Option<ViewMember> {
 }
 
 /// A Galera member with this status and this members table.
-pub(crate) fn galera_server(ordinal: u32, status: Status, view: Vec<ViewMember>) -> Server {
+pub(crate) fn galera_server(ordinal: u32, status: WsrepStatus, view: Vec<ViewMember>) -> Server {
     let recorded = variables(fixture!("galera-10.11/healthy-n1-variables.tsv"));
     Server {
         galera: Some(Galera {
@@ -374,7 +374,11 @@ pub(crate) fn disk(galera: Option<&Galera>) -> Disk {
         preparing: false,
         killed_at_stop: false,
         unopened: false,
-        process: Process::Running { pid: 1, state: 'S', listening: if me.is_some() { vec![3306, 4567] } else { vec![3306] } },
+        process: ServerProcess::Running {
+            pid: 1,
+            state: 'S',
+            listening: if me.is_some() { vec![3306, 4567] } else { vec![3306] },
+        },
         starts_read_only: Some(galera.is_none()),
         bootstrap_switches: Vec::new(),
         certificate: None,

@@ -10,7 +10,7 @@ use crate::model::kubernetes::{
     VolumeSource,
 };
 use crate::model::names::Ordinal;
-use crate::model::operator::{ApiGroup, Condition, Mode, OperatorSpec, OperatorStatus, OperatorView};
+use crate::model::operator::{ApiGroup, ClusterMode, Condition, MariaDbStatus, OperatorSpec, OperatorView};
 
 pub(crate) fn pod(ordinal: u32) -> Pod {
     Pod {
@@ -115,7 +115,7 @@ pub(crate) fn operator_view() -> OperatorView {
             suspended: false,
             update_strategy: Some("ReplicasFirstPrimaryLast".to_owned()),
             partition: None,
-            mode: Mode::Replication,
+            mode: ClusterMode::Replication,
             primary_index: Some(Ordinal(0)),
             auto_failover: Some(true),
             recovery_enabled: None,
@@ -127,14 +127,14 @@ pub(crate) fn operator_view() -> OperatorView {
             recovers_replicas: false,
             maintenance: None,
         },
-        status: OperatorStatus {
+        status: MariaDbStatus {
             conditions: vec![condition("Ready", "StatefulSetReady", "Running"), condition("Updated", "Updated", "Updated")],
             current_primary: Some(Ordinal(0).pod(SET)),
             current_primary_index: Some(Ordinal(0)),
             roles: (0..3)
                 .map(|ordinal| (Ordinal(ordinal).pod(SET), if ordinal == 0 { "Primary" } else { "Replica" }.to_owned()))
                 .collect(),
-            ..OperatorStatus::default()
+            ..MariaDbStatus::default()
         },
     }
 }

@@ -35,7 +35,7 @@ fn answers() -> String {
 fn a_whole_sample_is_read() {
     let sample = read(&sample(&answers(), "exit 0"), NOW);
     let disk = sample.files.known().expect("files");
-    assert_eq!(disk.process, Process::Running { pid: 17, state: 'S', listening: vec![3306, 4567] });
+    assert_eq!(disk.process, ServerProcess::Running { pid: 17, state: 'S', listening: vec![3306, 4567] });
     assert_eq!(disk.space, Space { total: 1_024_000, used: 614_400, available: 358_400 });
     assert_eq!((disk.mount.as_deref(), disk.data_bytes), (Some("/var/lib/mysql/"), Some(593_920)));
     assert_eq!(disk.transfer_markers, ["sst_in_progress"]);
@@ -93,7 +93,7 @@ fn truncated_output_is_always_noticed() {
 #[test]
 fn a_state_transfer_is_read_from_its_script() {
     let joiner = copying("joiner mariabackup 12 10.0.0.3\n40960\ttotal\n1024\ttotal\n0\ttotal\n").unwrap();
-    assert_eq!((joiner.side, joiner.method.as_str(), joiner.seconds), (Side::Joiner, "mariabackup", 12));
+    assert_eq!((joiner.side, joiner.method.as_str(), joiner.seconds), (TransferSide::Joiner, "mariabackup", 12));
     assert_eq!((joiner.bytes, joiner.peer), (Some(41 << 20), None));
     let donor = copying("donor rsync 7 db-2.db:4444/rsync_sst\n").unwrap();
     assert_eq!((donor.peer.as_deref(), donor.bytes), (Some("db-2.db"), None), "not counted is not 0");

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::api::backoff::Backoff;
 use crate::api::script::LOADER;
-use crate::api::session::Session;
+use crate::api::session::ExecSession;
 use crate::api::watch::Watcher;
 use crate::api::{Api, Password, PodRef};
 use crate::model::fact::Why;
@@ -19,7 +19,7 @@ use crate::observe::probe::{self, END, Observations, Sample};
 
 /// How often, and by what means.
 #[derive(Clone)]
-pub enum Pace {
+pub enum PollingPace {
     /// An exec that stays open, with this time from one sample to the next.
     Session(Duration),
     /// An exec for each check, when a permit is free, with this time from one check to the next.
@@ -41,10 +41,10 @@ impl Drop for Asking {
 
 impl Asking {
     #[must_use]
-    pub fn start(watcher: &Watcher, pod: PodRef, layout: &Layout, depth: Depth, pace: Pace) -> Self {
+    pub fn start(watcher: &Watcher, pod: PodRef, layout: &Layout, depth: Depth, pace: PollingPace) -> Self {
         let last = Arc::new(Mutex::new(None));
-        let checks = if matches!(pace, Pace::Session(_)) { Observations::Session } else { Observations::Once };
-        let asker = Asker {
+        let checks = if matches!(pace, PollingPace::Session(_)) { Observations::Session } else { Observations::Once };
+        let asker = Poller {
             watcher: watcher.clone(),
             script: probe::script_with(layout, checks, watcher.api.password().map(Password::reveal)).into_bytes(),
             pod,
@@ -53,8 +53,8 @@ impl Asking {
         };
         let task = tokio::spawn(async move {
             match pace {
-                Pace::Session(every) => asker.sessions(every).await,
-                Pace::Observations { every, permits } => asker.checks(every, &permits).await,
+                PollingPace::Session(every) => asker.sessions(every).await,
+                PollingPace::Observations { every, permits } => asker.checks(every, &permits).await,
             }
         });
         Self { last, since: Instant::now(), task }
@@ -69,7 +69,7 @@ impl Asking {
     }
 }
 
-struct Asker {
+struct Poller {
     watcher: Watcher,
     pod: PodRef,
     script: Vec<u8>,
@@ -77,7 +77,7 @@ struct Asker {
     last: Arc<Mutex<Option<Sample>>>,
 }
 
-impl Asker {
+impl Poller {
     /// Opens one exec after another. If that fails, the pod is unknown for the reason of the last attempt.
     async fn sessions(&self, every: Duration) {
         let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
@@ -107,7 +107,7 @@ impl Asker {
     async fn session(&self, every: Duration, samples: &mut u64) -> Why {
         let limit = self.depth.pod_timeout;
         let api: &Api = &self.watcher.api;
-        let mut session = match Session::open(api, &self.pod, &LOADER, &self.script, END, limit).await {
+        let mut session = match ExecSession::open(api, &self.pod, &LOADER, &self.script, END, limit).await {
             Ok(session) => session,
             Err(why) => return why,
         };

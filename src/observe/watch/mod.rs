@@ -24,9 +24,9 @@ use crate::model::snapshot::{Member, Snapshot};
 
 use super::assemble;
 use super::depth::Depth;
-use super::extras::Found;
+use super::extras::ListedExtras;
 use super::members::pods_of;
-use asking::{Asking, Pace};
+use asking::{Asking, PollingPace};
 use reasons::Reasons;
 
 /// The maximum number of open execs. With more pods, each check is an exec of its own.
@@ -123,7 +123,7 @@ struct Engine {
     watcher: Watcher,
     depth: Depth,
     every: Duration,
-    objects: Objects,
+    objects: WatchedObjects,
     nodes: Nodes,
     /// Of the API groups that own a StatefulSet.
     operators: BTreeMap<ApiGroup, Followed<OperatorView>>,
@@ -136,7 +136,7 @@ struct Engine {
     last: Option<View>,
 }
 
-struct Objects {
+struct WatchedObjects {
     sets: Followed<StatefulSet>,
     pods: Followed<OwnedPod>,
     claims: Followed<Claim>,
@@ -179,7 +179,7 @@ impl Engine {
                 (sets, watcher.pods(scope, &Pods::OfAnySet), Nodes::All(watcher.nodes(None)))
             }
         };
-        let objects = Objects {
+        let objects = WatchedObjects {
             sets,
             pods,
             claims: watcher.claims(scope),
@@ -231,7 +231,7 @@ impl Engine {
     }
 
     fn is_complete(&self, view: &View) -> bool {
-        let Objects { claims, services, slices, events, .. } = &self.objects;
+        let WatchedObjects { claims, services, slices, events, .. } = &self.objects;
         let nodes = match &self.nodes {
             Nodes::Own(nodes) => nodes.values().all(Followed::is_known),
             Nodes::All(nodes) => nodes.is_known(),
@@ -275,7 +275,7 @@ impl Engine {
 
     /// The API server cannot be reached, or does not return what is required.
     fn lost(&self) -> Option<Lost> {
-        let Objects { sets, pods, .. } = &self.objects;
+        let WatchedObjects { sets, pods, .. } = &self.objects;
         self.watcher.reach.lost().or_else(|| sets.lost()).or_else(|| pods.lost())
     }
 
@@ -309,10 +309,10 @@ impl Engine {
         let running = |snapshot: &Snapshot| snapshot.members.values().filter(|member| is_askable(member)).count();
         let total: usize = clusters.iter().map(running).sum();
         let pace = if total <= SESSIONS {
-            Pace::Session(self.every)
+            PollingPace::Session(self.every)
         } else {
             let every = Duration::from_secs(1) * u32::try_from(total).unwrap_or(u32::MAX) / CHECKS_A_SECOND;
-            Pace::Observations { every, permits: Arc::clone(&self.permits) }
+            PollingPace::Observations { every, permits: Arc::clone(&self.permits) }
         };
         let mut wanted = BTreeSet::new();
         for snapshot in clusters {
@@ -348,7 +348,7 @@ impl Engine {
         if let Fact::Known(events) = &mut events {
             events.values_mut().for_each(|events| events.sort_by_key(|event| event.last));
         }
-        let found = Found {
+        let found = ListedExtras {
             claims: self.objects.claims.by_namespace(),
             services: self.objects.services.by_namespace(),
             slices: self.objects.slices.by_namespace(),

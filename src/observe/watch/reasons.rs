@@ -17,7 +17,7 @@ pub struct Reasons(BTreeMap<Target, Reading>);
 
 struct Reading {
     /// The runs whose logs are being read.
-    runs: Vec<logs::Run>,
+    runs: Vec<logs::FailedRun>,
     told: Arc<Mutex<Vec<FailedStart>>>,
     task: JoinHandle<()>,
 }

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use crate::carry_out::grastate::Report;
-use crate::decide::election::{Candidate, ReportedPosition, Source, Trust};
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::carry_out::grastate::GrastateReport;
+use crate::decide::election::{Candidate, PositionSource, ReportedPosition, Trust};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::names::Ordinal;
 use crate::output::status::Unknown;
 
@@ -70,11 +70,11 @@ pub struct PositionStatus {
     pub from: String,
 }
 
-pub(super) fn all(report: &Report) -> Vec<GrastateMember> {
+pub(super) fn all(report: &GrastateReport) -> Vec<GrastateMember> {
     report.election.candidates.iter().map(|(ordinal, candidate)| member(report, *ordinal, candidate)).collect()
 }
 
-fn member(report: &Report, ordinal: Ordinal, candidate: &Candidate) -> GrastateMember {
+fn member(report: &GrastateReport, ordinal: Ordinal, candidate: &Candidate) -> GrastateMember {
     let member = &report.seen.members[&ordinal];
     let trust = match &candidate.trust {
         Trust::Whole => "whole",
@@ -106,12 +106,12 @@ fn member(report: &Report, ordinal: Ordinal, candidate: &Candidate) -> GrastateM
     }
 }
 
-const fn source(source: Source) -> &'static str {
+const fn source(source: PositionSource) -> &'static str {
     match source {
-        Source::Sql => "sql",
-        Source::Grastate => "grastate",
-        Source::Recovery => "recovery",
-        Source::StartLog => "startLog",
+        PositionSource::Sql => "sql",
+        PositionSource::Grastate => "grastate",
+        PositionSource::Recovery => "recovery",
+        PositionSource::StartLog => "startLog",
     }
 }
 
@@ -129,7 +129,7 @@ impl FilesStatus {
             gvwstate: presence(&disk.gvwstate).to_owned(),
             markers: disk.transfer_markers.clone(),
             initialised: disk.initialised,
-            server_runs: disk.process != Process::None,
+            server_runs: disk.process != ServerProcess::None,
             version: disk.upgrade_info.clone(),
         }
     }

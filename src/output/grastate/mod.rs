@@ -9,8 +9,8 @@ mod words;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::carry_out::grastate::{HelperState, Planned, Report, Stopped};
-use crate::decide::election::{self, OperatorChoice, Outcome};
+use crate::carry_out::grastate::{GrastateReport, HelperState, HelpersNotCreated, PlannedHelper};
+use crate::decide::election::{self, ElectionOutcome, OperatorChoice};
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::Helper;
 use crate::failure::Exit;
@@ -28,7 +28,8 @@ pub use members::{FilesStatus, GrastateMember, PositionStatus};
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Grastate {
+#[cfg_attr(test, schemars(rename = "Grastate"))]
+pub struct GrastateScreen {
     pub taken: Timestamp,
     pub namespace: String,
     /// The name of the StatefulSet.
@@ -38,7 +39,7 @@ pub struct Grastate {
     /// All ordinals of the StatefulSet, and all other pods and volumes of it.
     pub members: Vec<GrastateMember>,
     /// Only for clusters of mariadb-operator: the pod that it would bootstrap.
-    pub operator: Option<OperatorStatus>,
+    pub operator: Option<OperatorChoiceStatus>,
     /// Pods that were planned for reading or recovery.
     pub helpers: Vec<HelperStatus>,
     /// Why the planned helper pods were not created: `dryRun`, `denied`, `declined` or `nobodyToAsk`.
@@ -73,13 +74,14 @@ pub struct ElectionStatus {
     /// One sentence.
     pub message: String,
     /// Why no member can be bootstrapped.
-    pub reasons: Vec<ReasonStatus>,
+    pub reasons: Vec<ElectionReasonStatus>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ReasonStatus {
+#[cfg_attr(test, schemars(rename = "ReasonStatus"))]
+pub struct ElectionReasonStatus {
     /// One word, for example `Unread`, `Histories`, `PositionUnknown`.
     pub reason: String,
     pub pods: Vec<String>,
@@ -90,7 +92,8 @@ pub struct ReasonStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct OperatorStatus {
+#[cfg_attr(test, schemars(rename = "OperatorStatus"))]
+pub struct OperatorChoiceStatus {
     /// The pod. `null`: it would first recover positions.
     pub pod: Option<String>,
     /// Whether the plugin would choose another pod.
@@ -128,9 +131,9 @@ pub struct ClaimStatus {
     pub writable: bool,
 }
 
-impl Grastate {
+impl GrastateScreen {
     #[must_use]
-    pub fn new(report: &Report, left: &[String], flags: &OwnFlags) -> Self {
+    pub fn new(report: &GrastateReport, left: &[String], flags: &OwnFlags) -> Self {
         let exit = exit(report);
         let manager = report.seen.objects.manager.operator();
         let next = words::next(report).iter().map(|command| flags.line(command, &report.seen.target.namespace)).collect();
@@ -141,7 +144,7 @@ impl Grastate {
             exit_code: exit.code(),
             election: ElectionStatus::new(report),
             members: members::all(report),
-            operator: manager.is_some_and(|operator| operator.owns).then(|| OperatorStatus::new(report)),
+            operator: manager.is_some_and(|operator| operator.owns).then(|| OperatorChoiceStatus::new(report)),
             helpers: report.helpers.iter().map(HelperStatus::new(report)).collect(),
             stopped: report.stopped.map(|stopped| stopped_word(stopped).to_owned()),
             stopped_because: words::stopped(report),
@@ -155,7 +158,7 @@ impl Grastate {
 }
 
 /// After a dry run, the exit code does not depend on the election.
-fn exit(report: &Report) -> Exit {
+fn exit(report: &GrastateReport) -> Exit {
     let denied = || {
         report.helpers.iter().filter_map(|planned| match &planned.state {
             HelperState::Denied(why) => Some(why),
@@ -163,24 +166,24 @@ fn exit(report: &Report) -> Exit {
         })
     };
     match report.stopped {
-        Some(Stopped::DryRun) => Exit::Ok,
-        Some(Stopped::Declined) => Exit::Declined,
-        Some(Stopped::Denied) if denied().any(|why| matches!(why, Why::Forbidden(_))) => Exit::Forbidden,
+        Some(HelpersNotCreated::DryRun) => Exit::Ok,
+        Some(HelpersNotCreated::Declined) => Exit::Declined,
+        Some(HelpersNotCreated::Denied) if denied().any(|why| matches!(why, Why::Forbidden(_))) => Exit::Forbidden,
         _ => election::exit(&report.election.outcome),
     }
 }
 
-const fn stopped_word(stopped: Stopped) -> &'static str {
+const fn stopped_word(stopped: HelpersNotCreated) -> &'static str {
     match stopped {
-        Stopped::DryRun => "dryRun",
-        Stopped::Denied => "denied",
-        Stopped::Declined => "declined",
-        Stopped::NoTerminal => "nobodyToAsk",
+        HelpersNotCreated::DryRun => "dryRun",
+        HelpersNotCreated::Denied => "denied",
+        HelpersNotCreated::Declined => "declined",
+        HelpersNotCreated::NoTerminal => "nobodyToAsk",
     }
 }
 
 impl ElectionStatus {
-    fn new(report: &Report) -> Self {
+    fn new(report: &GrastateReport) -> Self {
         let names =
             |ordinals: &std::collections::BTreeSet<_>| ordinals.iter().map(|ordinal| report.seen.pod_name(*ordinal)).collect();
         let mut status = Self {
@@ -192,23 +195,25 @@ impl ElectionStatus {
             reasons: Vec::new(),
         };
         match &report.election.outcome {
-            Outcome::NotNeeded { primary } => {
+            ElectionOutcome::NotNeeded { primary } => {
                 "notNeeded".clone_into(&mut status.result);
                 status.primary = names(primary);
             }
-            Outcome::Elected { ordinal, tied } => {
+            ElectionOutcome::Elected { ordinal, tied } => {
                 "elected".clone_into(&mut status.result);
                 status.pod = Some(report.seen.pod_name(*ordinal));
                 status.tied = names(tied);
             }
-            Outcome::Refused(reasons) => status.reasons = reasons.iter().map(|reason| words::reason(report, reason)).collect(),
+            ElectionOutcome::Refused(reasons) => {
+                status.reasons = reasons.iter().map(|reason| words::reason(report, reason)).collect();
+            }
         }
         status
     }
 }
 
-impl OperatorStatus {
-    fn new(report: &Report) -> Self {
+impl OperatorChoiceStatus {
+    fn new(report: &GrastateReport) -> Self {
         let ordinal = match report.election.operator {
             OperatorChoice::Forced(ordinal) | OperatorChoice::BySafe(ordinal) | OperatorChoice::BySeqno { ordinal, .. } => {
                 Some(ordinal)
@@ -217,18 +222,18 @@ impl OperatorStatus {
         };
         let differs = match &report.election.outcome {
             // Among equals, neither choice loses data.
-            Outcome::Elected { ordinal: ours, tied } => ordinal.is_some_and(|its| its != *ours && !tied.contains(&its)),
-            Outcome::Refused(_) => ordinal.is_some(),
-            Outcome::NotNeeded { .. } => false,
+            ElectionOutcome::Elected { ordinal: ours, tied } => ordinal.is_some_and(|its| its != *ours && !tied.contains(&its)),
+            ElectionOutcome::Refused(_) => ordinal.is_some(),
+            ElectionOutcome::NotNeeded { .. } => false,
         };
         Self { pod: ordinal.map(|ordinal| report.seen.pod_name(ordinal)), differs, message: words::operator(report) }
     }
 }
 
 impl HelperStatus {
-    fn new(report: &Report) -> impl Fn(&Planned) -> Self {
+    fn new(report: &GrastateReport) -> impl Fn(&PlannedHelper) -> Self {
         |planned| {
-            let Planned { helper, state } = planned;
+            let PlannedHelper { helper, state } = planned;
             let (state, denied) = match state {
                 HelperState::Planned => ("planned", None),
                 HelperState::Accepted => ("accepted", None),
@@ -256,7 +261,7 @@ pub fn question(target: &Target, helpers: &[Helper], out: &mut Styled) {
     screen::question(target, helpers, out);
 }
 
-impl Screen for Grastate {
+impl Screen for GrastateScreen {
     const KIND: &'static str = "Grastate";
 
     fn screen(&self, wide: bool, out: &mut Styled) {

@@ -1,14 +1,14 @@
 //! The screen.
 
-use crate::decide::helper::{Helper, Kind};
+use crate::decide::helper::{Helper, HelperKind};
 use crate::model::names::Target;
 use crate::output::style::Label;
 use crate::output::styled::{Column, Span, Styled};
 
 use super::words::{self, short};
-use super::{Grastate, GrastateMember, HelperStatus};
+use super::{GrastateMember, GrastateScreen, HelperStatus};
 
-pub(super) fn screen(answer: &Grastate, wide: bool, out: &mut Styled) {
+pub(super) fn screen(answer: &GrastateScreen, wide: bool, out: &mut Styled) {
     let (word, label) = match answer.election.result.as_str() {
         "elected" => ("Elected", Label::Good),
         "notNeeded" => ("Not needed", Label::Good),
@@ -35,7 +35,7 @@ pub(super) fn screen(answer: &Grastate, wide: bool, out: &mut Styled) {
 
 type Cell = fn(&GrastateMember) -> Span;
 
-fn table(answer: &Grastate, wide: bool, out: &mut Styled) {
+fn table(answer: &GrastateScreen, wide: bool, out: &mut Styled) {
     let column = |head, yields, cell: Cell| Some((Column { head, yields }, cell));
     let columns = [
         column("POD", 0, |member| Span::plain(&member.name)),
@@ -84,7 +84,7 @@ fn trust(member: &GrastateMember) -> Span {
 }
 
 /// What a bootstrap from each member would mean, in a line or two.
-fn members(answer: &Grastate, out: &mut Styled) {
+fn members(answer: &GrastateScreen, out: &mut Styled) {
     if answer.election.result == "notNeeded" || answer.members.is_empty() {
         return;
     }
@@ -108,7 +108,7 @@ fn members(answer: &Grastate, out: &mut Styled) {
     }
 }
 
-fn reasons(answer: &Grastate, out: &mut Styled) {
+fn reasons(answer: &GrastateScreen, out: &mut Styled) {
     let lines: Vec<(Label, String)> = answer
         .election
         .reasons
@@ -131,7 +131,7 @@ fn reasons(answer: &Grastate, out: &mut Styled) {
     }
 }
 
-fn helpers(answer: &Grastate, out: &mut Styled) {
+fn helpers(answer: &GrastateScreen, out: &mut Styled) {
     // Why files were not read stands with their member.
     let told = |helper: &HelperStatus| helper.state == "used" || (helper.state == "denied" && helper.kind == "inspect");
     for helper in answer.helpers.iter().filter(|helper| !told(helper)) {
@@ -152,18 +152,18 @@ fn helpers(answer: &Grastate, out: &mut Styled) {
 
 /// The plan, before the question.
 pub(super) fn question(target: &Target, helpers: &[Helper], out: &mut Styled) {
-    let kind = helpers.first().map_or(Kind::Inspect, |helper| helper.kind);
+    let kind = helpers.first().map_or(HelperKind::Inspect, |helper| helper.kind);
     let pods = if helpers.len() == 1 { "One helper pod is" } else { "Helper pods are" };
     let purpose = match kind {
-        Kind::Inspect => "to read files that no running container can read",
-        Kind::Recover => "to recover positions that the files do not contain",
-        Kind::Write => "to write a recovered position into grastate.dat",
-        Kind::Reset => "to remove the position from a data directory",
-        Kind::Trial => "to try a start",
-        Kind::Try => "to try an image",
-        Kind::Seed | Kind::Place => "to copy data to a volume",
-        Kind::Store => "to reach backups on a volume",
-        Kind::Drill => "to start a temporary server on a backup",
+        HelperKind::Inspect => "to read files that no running container can read",
+        HelperKind::Recover => "to recover positions that the files do not contain",
+        HelperKind::Write => "to write a recovered position into grastate.dat",
+        HelperKind::Reset => "to remove the position from a data directory",
+        HelperKind::Trial => "to try a start",
+        HelperKind::Try => "to try an image",
+        HelperKind::Seed | HelperKind::Place => "to copy data to a volume",
+        HelperKind::Store => "to reach backups on a volume",
+        HelperKind::Drill => "to start a temporary server on a backup",
     };
     out.hanging(Vec::new(), Label::Heading, &format!("{pods} required in namespace {} {purpose}:", target.namespace));
     for helper in helpers {
@@ -180,16 +180,16 @@ pub(super) fn question(target: &Target, helpers: &[Helper], out: &mut Styled) {
         );
     }
     let facts = match kind {
-        Kind::Inspect => "They only read: every volume is mounted read-only, and no server is started",
-        Kind::Recover => {
+        HelperKind::Inspect => "They only read: every volume is mounted read-only, and no server is started",
+        HelperKind::Recover => {
             "They write: `mariadbd --wsrep-recover` does InnoDB's crash recovery in each data directory, as every start would. \
              No server may run on these volumes meanwhile: do not change the StatefulSet"
         }
-        Kind::Trial => "It mounts no data",
-        Kind::Try => "It mounts no volume, and only prints the version of the server",
-        Kind::Seed | Kind::Place => "It writes to the volume of the new copy, and nowhere else",
-        Kind::Store | Kind::Drill => "It mounts no volume of a member",
-        Kind::Write | Kind::Reset => "They write: `grastate.dat`, and nothing else",
+        HelperKind::Trial => "It mounts no data",
+        HelperKind::Try => "It mounts no volume, and only prints the version of the server",
+        HelperKind::Seed | HelperKind::Place => "It writes to the volume of the new copy, and nowhere else",
+        HelperKind::Store | HelperKind::Drill => "It mounts no volume of a member",
+        HelperKind::Write | HelperKind::Reset => "They write: `grastate.dat`, and nothing else",
     };
     let text = format!(
         "{facts}. No Service selects them, they have no token, and they are removed afterwards. If this command dies, Kubernetes ends and \

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::*;
 use crate::cli::global::Format;
 use crate::decide::election::elect;
-use crate::decide::helper::{Kind, Template};
-use crate::model::disk::{Process, StateFile};
+use crate::decide::helper::{HelperKind, Template};
+use crate::model::disk::{ServerProcess, StateFile};
 use crate::model::fact::Fact;
 use crate::model::manager::{Manager, Operator};
 use crate::model::names::Ordinal;
@@ -21,7 +21,7 @@ fn down() -> Snapshot {
     let mut seen = healthy_galera();
     for ordinal in 0..3 {
         let disk = files_of(&mut seen, ordinal);
-        disk.process = Process::None;
+        disk.process = ServerProcess::None;
         let member = seen.members.get_mut(&Ordinal(ordinal)).unwrap();
         member.server = Fact::Unknown(Why::NotRunning("it waits".to_owned()));
         member.pod.as_mut().unwrap().containers.clear();
@@ -29,11 +29,11 @@ fn down() -> Snapshot {
     seen
 }
 
-fn report(seen: Snapshot, positions: &[(u32, u64)]) -> Report {
+fn report(seen: Snapshot, positions: &[(u32, u64)]) -> GrastateReport {
     let history = "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170";
     let log = |seqno: &u64| from_helper(&format!("WSREP: Recovered position: {history}:{seqno}\n"));
     let recovered: BTreeMap<Ordinal, _> = positions.iter().map(|(ordinal, seqno)| (Ordinal(*ordinal), log(seqno))).collect();
-    Report {
+    GrastateReport {
         election: elect(&seen, &recovered),
         seen,
         recovered,
@@ -44,16 +44,16 @@ fn report(seen: Snapshot, positions: &[(u32, u64)]) -> Report {
     }
 }
 
-fn text(report: &Report, width: u16, wide: bool) -> String {
+fn text(report: &GrastateReport, width: u16, wide: bool) -> String {
     let mut out = Styled::new(true, Some(width), wide);
-    Grastate::new(report, &[], &OwnFlags::default()).screen(wide, &mut out);
+    GrastateScreen::new(report, &[], &OwnFlags::default()).screen(wide, &mut out);
     out.paint(false)
 }
 
 /// All documents fit the schema.
-fn checked(report: &Report) -> Grastate {
-    let answer = Grastate::new(report, &["db-0-inspect".to_owned()], &OwnFlags::default());
-    schema::check(&structured::text(Format::Json, Grastate::KIND, &answer).unwrap());
+fn checked(report: &GrastateReport) -> GrastateScreen {
+    let answer = GrastateScreen::new(report, &["db-0-inspect".to_owned()], &OwnFlags::default());
+    schema::check(&structured::text(Format::Json, GrastateScreen::KIND, &answer).unwrap());
     answer
 }
 
@@ -112,7 +112,7 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
     let template = serde_json::json!({"spec": {"containers": [{"name": "mariadb", "image": "mariadb:10.11",
         "volumeMounts": [{"name": "data", "mountPath": "/var/lib/mysql"}]}]}});
     let mut questions = String::new();
-    for kind in [Kind::Inspect, Kind::Recover] {
+    for kind in [HelperKind::Inspect, HelperKind::Recover] {
         let set = &report.seen.objects.stateful_set;
         let pod = report.seen.members[&Ordinal(1)].pod.as_ref();
         let helper = Template { set, template: &template }.helper(Ordinal(1), kind, pod, Some("/var/lib/mysql")).unwrap();
@@ -120,10 +120,10 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
         question(&report.seen.target, std::slice::from_ref(&helper), &mut out);
         questions.push_str(&out.paint(false));
         let denied = HelperState::Denied(Why::Failed("exceeded quota".to_owned()));
-        report.helpers.push(Planned { helper, state: denied });
+        report.helpers.push(PlannedHelper { helper, state: denied });
     }
     insta::assert_snapshot!("questions", questions);
-    report.stopped = Some(Stopped::Denied);
+    report.stopped = Some(HelpersNotCreated::Denied);
     let answer = checked(&report);
     assert_eq!(answer.helpers[0].claims, [ClaimStatus { name: "data-db-1".to_owned(), writable: false }]);
     assert!(answer.helpers[1].claims[0].writable);

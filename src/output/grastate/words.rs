@@ -2,19 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use crate::carry_out::grastate::{Report, Stopped};
-use crate::decide::election::{Bar, Candidate, Loss, OperatorChoice, Outcome, Reason, Source, Trust, exit};
+use crate::carry_out::grastate::{GrastateReport, HelpersNotCreated};
+use crate::decide::election::{
+    Bar, Candidate, CandidateLoss, ElectionOutcome, NoElectionReason, OperatorChoice, PositionSource, Trust, exit,
+};
 use crate::decide::finding::{NextCommand, Rule};
-use crate::decide::helper::Kind;
+use crate::decide::helper::HelperKind;
 use crate::decide::rules;
 use crate::failure::Exit;
-use crate::model::disk::{Disk, Process};
+use crate::model::disk::{Disk, ServerProcess};
 use crate::model::names::Ordinal;
 
-use super::{ReasonStatus, plugin};
+use super::{ElectionReasonStatus, plugin};
 
 /// `db-0`, `db-0 and db-1`, `db-0, db-1 and db-2`.
-fn names(report: &Report, ordinals: &BTreeSet<Ordinal>) -> String {
+fn names(report: &GrastateReport, ordinals: &BTreeSet<Ordinal>) -> String {
     let names: Vec<String> = ordinals.iter().map(|ordinal| report.seen.pod_name(*ordinal)).collect();
     match names.split_last() {
         None => String::new(),
@@ -28,17 +30,17 @@ fn verb<'a>(of: &BTreeSet<Ordinal>, one: &'a str, several: &'a str) -> &'a str {
 }
 
 /// The headline.
-pub(super) fn outcome(report: &Report) -> String {
+pub(super) fn outcome(report: &GrastateReport) -> String {
     let election = &report.election;
     match &election.outcome {
-        Outcome::NotNeeded { primary } => {
+        ElectionOutcome::NotNeeded { primary } => {
             let forms = verb(primary, "forms", "form");
             format!(
                 "{} {forms} a primary component: no bootstrap is required, and one would create a second cluster",
                 names(report, primary)
             )
         }
-        Outcome::Elected { ordinal, tied } => {
+        ElectionOutcome::Elected { ordinal, tied } => {
             let pod = report.seen.pod_name(*ordinal);
             let at = election.candidates[ordinal].at();
             let seqno = at.map_or_else(String::new, |at| format!(" with seqno {}", at.seqno));
@@ -51,7 +53,7 @@ pub(super) fn outcome(report: &Report) -> String {
                 format!("{pod} can be bootstrapped{seqno}: a tie with {others}, so that none of them loses known data")
             }
         }
-        Outcome::Refused(reasons) => {
+        ElectionOutcome::Refused(reasons) => {
             let settled = exit(&election.outcome) == Exit::Refused;
             let first = reasons.first().map_or_else(String::new, |first| reason(report, first).message);
             if settled {
@@ -63,18 +65,20 @@ pub(super) fn outcome(report: &Report) -> String {
     }
 }
 
-pub(super) fn reason(report: &Report, reason: &Reason) -> ReasonStatus {
+pub(super) fn reason(report: &GrastateReport, reason: &NoElectionReason) -> ElectionReasonStatus {
     let list = |ordinals: &BTreeSet<Ordinal>| names(report, ordinals);
     let of = |ordinals: &BTreeSet<Ordinal>| ordinals.iter().map(|ordinal| report.seen.pod_name(*ordinal)).collect();
-    let status = |word: &str, pods, message: String| ReasonStatus { reason: word.to_owned(), pods, message };
+    let status = |word: &str, pods, message: String| ElectionReasonStatus { reason: word.to_owned(), pods, message };
     match reason {
-        Reason::VolumesUnseen(why) => status("VolumesUnseen", Vec::new(), format!("the volumes could not be listed ({why})")),
-        Reason::MayBePrimary(whys) => {
+        NoElectionReason::VolumesUnseen(why) => {
+            status("VolumesUnseen", Vec::new(), format!("the volumes could not be listed ({why})"))
+        }
+        NoElectionReason::MayBePrimary(whys) => {
             let who: BTreeSet<Ordinal> = whys.keys().copied().collect();
             let server = verb(&who, "the server of", "the servers of");
             status("MayBePrimary", of(&who), format!("{server} {} could not be queried and may be Primary", list(&who)))
         }
-        Reason::Unread(whys) => {
+        NoElectionReason::Unread(whys) => {
             let who: BTreeSet<Ordinal> = whys.keys().copied().collect();
             let message = format!(
                 "the files of {} could not be read, so it is unknown which data only {}",
@@ -83,7 +87,7 @@ pub(super) fn reason(report: &Report, reason: &Reason) -> ReasonStatus {
             );
             status("Unread", of(&who), message)
         }
-        Reason::Histories(histories) => {
+        NoElectionReason::Histories(histories) => {
             let held: Vec<String> =
                 histories.iter().map(|(uuid, who)| format!("{} by {}", short(&uuid.to_string()), list(who))).collect();
             let who: BTreeSet<Ordinal> = histories.values().flatten().copied().collect();
@@ -91,11 +95,11 @@ pub(super) fn reason(report: &Report, reason: &Reason) -> ReasonStatus {
                 format!("there are {} state UUIDs ({}), and only the data of one can be kept", histories.len(), held.join(", "));
             status("Histories", of(&who), message)
         }
-        Reason::PositionUnknown(who) => {
+        NoElectionReason::PositionUnknown(who) => {
             let message = format!("the position of {} is unknown", list(who));
             status("PositionUnknown", of(who), message)
         }
-        Reason::DistrustedAhead { ordinals, best, from, to } => {
+        NoElectionReason::DistrustedAhead { ordinals, best, from, to } => {
             let best = report.seen.pod_name(*best);
             let message = format!(
                 "{} must not be used, but {} data that {best}, the most advanced of the others, lacks: {}",
@@ -105,10 +109,10 @@ pub(super) fn reason(report: &Report, reason: &Reason) -> ReasonStatus {
             );
             status("DistrustedAhead", of(ordinals), message)
         }
-        Reason::NoneComplete if report.election.candidates.is_empty() => {
+        NoElectionReason::NoneComplete if report.election.candidates.is_empty() => {
             status("NobodyWhole", Vec::new(), "the StatefulSet has no volume and no replicas".to_owned())
         }
-        Reason::NoneComplete => status("NobodyWhole", Vec::new(), "no data directory is complete and valid".to_owned()),
+        NoElectionReason::NoneComplete => status("NobodyWhole", Vec::new(), "no data directory is complete and valid".to_owned()),
     }
 }
 
@@ -116,18 +120,20 @@ fn write_sets(from: u64, to: u64) -> String {
     if from == to { format!("write set {to}") } else { format!("write sets {from} to {to} (at most {})", to - from + 1) }
 }
 
-pub(super) fn loss(report: &Report, loss: &Loss) -> String {
+pub(super) fn loss(report: &GrastateReport, loss: &CandidateLoss) -> String {
     match loss {
-        Loss::WriteSets { of, from, to } => {
+        CandidateLoss::WriteSets { of, from, to } => {
             format!("{}, which only {} {}", write_sets(*from, *to), names(report, of), verb(of, "has", "have"))
         }
-        Loss::History { uuid, of } => format!("all data that {} with state UUID {}", holds(report, of), short(&uuid.to_string())),
-        Loss::Unknown { of } => format!("whatever only {}: their positions are unknown", holds(report, of))
+        CandidateLoss::History { uuid, of } => {
+            format!("all data that {} with state UUID {}", holds(report, of), short(&uuid.to_string()))
+        }
+        CandidateLoss::Unknown { of } => format!("whatever only {}: their positions are unknown", holds(report, of))
             .replace("their positions are", verb(of, "its position is", "their positions are")),
     }
 }
 
-fn holds(report: &Report, of: &BTreeSet<Ordinal>) -> String {
+fn holds(report: &GrastateReport, of: &BTreeSet<Ordinal>) -> String {
     format!("{} {}", names(report, of), verb(of, "has", "have"))
 }
 
@@ -162,7 +168,7 @@ pub(super) const fn source(from: &str) -> &'static str {
     }
 }
 
-pub(super) fn operator(report: &Report) -> String {
+pub(super) fn operator(report: &GrastateReport) -> String {
     match &report.election.operator {
         OperatorChoice::Forced(ordinal) => format!(
             "mariadb-operator would bootstrap {}, whatever data it has: forceClusterBootstrapInPod names it",
@@ -183,25 +189,28 @@ pub(super) fn operator(report: &Report) -> String {
 }
 
 /// What to run next.
-pub(super) fn next(report: &Report) -> Vec<NextCommand> {
+pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
     let name = report.seen.target.name.as_str();
     let again = |more: &[&str]| plugin(&[&["galera", "grastate", name], more].concat());
     let explain = |rule: &Rule| plugin(&["explain", rule.code]);
-    if matches!(report.stopped, Some(Stopped::NoTerminal)) {
-        let recovers = report.helpers.iter().any(|planned| planned.helper.kind == Kind::Recover);
+    if matches!(report.stopped, Some(HelpersNotCreated::NoTerminal)) {
+        let recovers = report.helpers.iter().any(|planned| planned.helper.kind == HelperKind::Recover);
         return vec![if recovers { again(&["--recover-positions", "--yes"]) } else { again(&["--yes"]) }];
     }
     let reasons = match &report.election.outcome {
-        Outcome::NotNeeded { .. } => return vec![plugin(&["status", name])],
-        Outcome::Elected { .. } => return vec![explain(&rules::galera::ALL_DOWN)],
-        Outcome::Refused(reasons) => reasons,
+        ElectionOutcome::NotNeeded { .. } => return vec![plugin(&["status", name])],
+        ElectionOutcome::Elected { .. } => return vec![explain(&rules::galera::ALL_DOWN)],
+        ElectionOutcome::Refused(reasons) => reasons,
     };
     let mut next = Vec::new();
-    if reasons.iter().any(|reason| matches!(reason, Reason::Histories(_))) {
+    if reasons.iter().any(|reason| matches!(reason, NoElectionReason::Histories(_))) {
         next.push(explain(&rules::galera::HISTORIES_ON_DISK));
-    } else if reasons.iter().any(|reason| matches!(reason, Reason::DistrustedAhead { .. } | Reason::NoneComplete)) {
+    } else if reasons
+        .iter()
+        .any(|reason| matches!(reason, NoElectionReason::DistrustedAhead { .. } | NoElectionReason::NoneComplete))
+    {
         next.push(explain(&rules::galera::DISTRUSTED));
-    } else if matches!(report.stopped, Some(Stopped::DryRun | Stopped::Declined)) {
+    } else if matches!(report.stopped, Some(HelpersNotCreated::DryRun | HelpersNotCreated::Declined)) {
         next.push(again(&[]));
     } else if report.election.all_read() && !report.election.to_recover(&report.seen).is_empty() {
         next.push(again(&["--recover-positions"]));
@@ -212,11 +221,12 @@ pub(super) fn next(report: &Report) -> Vec<NextCommand> {
 }
 
 /// Cautions that belong to what was decided.
-pub(super) fn cautions(report: &Report) -> Vec<&'static str> {
-    let Outcome::Elected { tied, .. } = &report.election.outcome else { return Vec::new() };
+pub(super) fn cautions(report: &GrastateReport) -> Vec<&'static str> {
+    let ElectionOutcome::Elected { tied, .. } = &report.election.outcome else { return Vec::new() };
     let mut cautions = Vec::new();
-    let recovered =
-        |candidate: &Candidate| candidate.at().is_some_and(|at| matches!(at.from, Source::Recovery | Source::StartLog));
+    let recovered = |candidate: &Candidate| {
+        candidate.at().is_some_and(|at| matches!(at.from, PositionSource::Recovery | PositionSource::StartLog))
+    };
     if report.election.candidates.values().any(recovered) {
         cautions.push(
             "a recovered position is what reached the disk: unless innodb_flush_log_at_trx_commit is 1, the last second before \
@@ -230,7 +240,7 @@ pub(super) fn cautions(report: &Report) -> Vec<&'static str> {
     if report.seen.objects.stateful_set.replicas == 0 {
         cautions.push("the StatefulSet is scaled to 0: members with a higher ordinal and a deleted PVC cannot be seen");
     }
-    let runs = |disk: &Disk| disk.process != Process::None;
+    let runs = |disk: &Disk| disk.process != ServerProcess::None;
     if report.seen.members.values().any(|member| member.files.known().is_ok_and(runs)) {
         cautions.push("servers still run on some of these data directories: the files may change at each start");
     }
@@ -238,16 +248,16 @@ pub(super) fn cautions(report: &Report) -> Vec<&'static str> {
 }
 
 /// Why helper pods were not created, and which flag would help.
-pub(super) fn stopped(report: &Report) -> Option<String> {
+pub(super) fn stopped(report: &GrastateReport) -> Option<String> {
     let count = report.helpers.len();
     let pods = if count == 1 { "one helper pod" } else { "helper pods" };
     match report.stopped? {
-        Stopped::DryRun => Some(format!("dry run: {pods} would be created; nothing was changed")),
-        Stopped::Denied => {
+        HelpersNotCreated::DryRun => Some(format!("dry run: {pods} would be created; nothing was changed")),
+        HelpersNotCreated::Denied => {
             Some(format!("{pods} would be required, but the API server would not accept all of them: none was created"))
         }
-        Stopped::Declined => Some(format!("{pods} would be required, but you answered no: none was created")),
-        Stopped::NoTerminal => {
+        HelpersNotCreated::Declined => Some(format!("{pods} would be required, but you answered no: none was created")),
+        HelpersNotCreated::NoTerminal => {
             Some(format!("{pods} would be required, but confirmation requires a terminal: add --yes to create them"))
         }
     }

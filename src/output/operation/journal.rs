@@ -16,12 +16,13 @@ use crate::output::styled::{Column, Span, Styled};
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Journal {
+#[cfg_attr(test, schemars(rename = "Journal"))]
+pub struct JournalStatus {
     pub namespace: String,
     /// The name of the StatefulSet.
     pub name: String,
     /// The unfinished operation, if there is one.
-    pub current: Option<Current>,
+    pub current: Option<CurrentOperation>,
     /// How `stop` stopped the cluster. `null`: it did not.
     pub stopped: Option<StoppedStatus>,
     /// The last ten operations, the newest first.
@@ -33,7 +34,8 @@ pub struct Journal {
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Current {
+#[cfg_attr(test, schemars(rename = "Current"))]
+pub struct CurrentOperation {
     /// The command, for example `stop`.
     pub operation: String,
     pub aborting: bool,
@@ -83,7 +85,7 @@ pub struct PastStatus {
     pub steps: u32,
 }
 
-impl Journal {
+impl JournalStatus {
     #[must_use]
     pub fn new(target: &Target, journal: &journal::Journal, flags: &OwnFlags) -> Self {
         let current = journal.current.as_ref().map(current);
@@ -111,7 +113,7 @@ impl Journal {
         }
     }
 
-    fn operation(&self, current: &Current, out: &mut Styled) {
+    fn operation(&self, current: &CurrentOperation, out: &mut Styled) {
         let verb = if current.aborting { format!("{}, being reverted", current.operation) } else { current.operation.clone() };
         let holder = current.holder.as_deref().map_or_else(
             || "not being carried out now".to_owned(),
@@ -129,7 +131,7 @@ impl Journal {
     }
 }
 
-fn current(operation: &journal::Operation) -> Current {
+fn current(operation: &journal::Operation) -> CurrentOperation {
     let begun = operation.begun.iter().map(|step| {
         let planned = operation.plan.steps.iter().find(|planned| planned.id == step.id);
         StepStatus {
@@ -141,7 +143,7 @@ fn current(operation: &journal::Operation) -> Current {
     let is_begun = |id: &str| operation.begun.iter().any(|step| step.id == id);
     let open = operation.plan.steps.iter().filter(|step| !operation.aborting && !is_begun(&step.id));
     let open = open.map(|step| StepStatus { id: step.id.clone(), state: "open".to_owned(), does: step.say.clone() });
-    Current {
+    CurrentOperation {
         operation: operation.goal.verb().to_owned(),
         aborting: operation.aborting,
         holder: operation.holder.as_ref().map(|holder| holder.who.clone()),
@@ -175,7 +177,7 @@ const fn outcome(past: &PastStatus) -> &'static str {
     }
 }
 
-impl Screen for Journal {
+impl Screen for JournalStatus {
     const KIND: &'static str = "Journal";
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
@@ -212,7 +214,7 @@ impl Screen for Journal {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct JournalList {
-    pub items: Vec<Journal>,
+    pub items: Vec<JournalStatus>,
 }
 
 impl Screen for JournalList {
@@ -224,7 +226,7 @@ impl Screen for JournalList {
             return;
         }
         let columns = ["NAME", "OPERATION", "STATE", "BY"].map(|head| Column { head, yields: 0 });
-        let row = |journal: &Journal| {
+        let row = |journal: &JournalStatus| {
             let (operation, state, by) = match (&journal.current, journal.history.first()) {
                 (Some(current), _) => {
                     let done = current.steps.iter().filter(|step| step.state == "done").count();
@@ -240,7 +242,7 @@ impl Screen for JournalList {
     }
 
     fn names(&self) -> Vec<String> {
-        self.items.iter().flat_map(Journal::names).collect()
+        self.items.iter().flat_map(JournalStatus::names).collect()
     }
 
     fn exit(&self) -> Exit {

@@ -9,7 +9,7 @@ mod tests;
 
 use serde::Serialize;
 
-use crate::carry_out::operation::Event;
+use crate::carry_out::operation::OperationEvent;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::plan::{Plan, Scorecard, Step};
 use crate::failure::Exit;
@@ -19,7 +19,7 @@ use super::Screen;
 use super::style::Label;
 use super::styled::{Span, Styled};
 
-pub use journal::{Journal, JournalList};
+pub use journal::{JournalList, JournalStatus};
 pub use refusal::Refused;
 pub use told::{OperationMessages, OperationOutput};
 
@@ -258,7 +258,7 @@ pub struct Progress {
 
 impl Progress {
     #[must_use]
-    pub fn new(event: &Event<'_>) -> Self {
+    pub fn new(event: &OperationEvent<'_>) -> Self {
         let plain = |event: &str, message: &str| Self {
             event: event.to_owned(),
             step: None,
@@ -267,12 +267,12 @@ impl Progress {
             message: message.to_owned(),
         };
         match event {
-            Event::Begins { number, total, step } => {
+            OperationEvent::Begins { number, total, step } => {
                 Self { step: Some(step.id.clone()), number: Some(*number), total: Some(*total), ..plain("begins", &step.say) }
             }
-            Event::Waits { why } => plain("waits", why),
-            Event::Again { why } => plain("again", why),
-            Event::WillStop => plain("willStop", "stopping after this step; press Ctrl-C again to exit at once"),
+            OperationEvent::Waits { why } => plain("waits", why),
+            OperationEvent::Again { why } => plain("again", why),
+            OperationEvent::WillStop => plain("willStop", "stopping after this step; press Ctrl-C again to exit at once"),
         }
     }
 

@@ -119,7 +119,7 @@ enum In {
     Rows,
 }
 
-pub struct Document {
+pub struct SqlDocument {
     syntax: Syntax,
     server: String,
     at: In,
@@ -131,7 +131,7 @@ pub struct Document {
     summary: Vec<StatementResult>,
 }
 
-impl Document {
+impl SqlDocument {
     #[must_use]
     pub fn new(syntax: Syntax, server: &str) -> Self {
         Self {

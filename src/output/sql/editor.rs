@@ -18,11 +18,11 @@ pub enum Typed {
 
 /// A line editor in a separate thread, so that a lost connection is noticed while the user types.
 pub struct Editor {
-    asks: std::sync::mpsc::Sender<Ask>,
+    asks: std::sync::mpsc::Sender<EditorRequest>,
     typed: UnboundedReceiver<Typed>,
 }
 
-enum Ask {
+enum EditorRequest {
     Line(String),
     Remember(String),
 }
@@ -39,11 +39,11 @@ impl Editor {
         std::thread::Builder::new().name("prompt".to_owned()).spawn(move || {
             while let Ok(ask) = asked.recv() {
                 let answer = match ask {
-                    Ask::Remember(statement) => {
+                    EditorRequest::Remember(statement) => {
                         let _ = lines.add_history_entry(statement);
                         continue;
                     }
-                    Ask::Line(prompt) => match lines.readline(&prompt) {
+                    EditorRequest::Line(prompt) => match lines.readline(&prompt) {
                         Ok(line) => Typed::Line(line),
                         Err(ReadlineError::Interrupted) => Typed::Interrupted,
                         Err(_) => Typed::End,
@@ -60,7 +60,7 @@ impl Editor {
     /// Shows the prompt; [`Self::typed`] returns the line.
     pub fn ask(&self, prompt: &str) {
         // If the thread has ended, `typed` returns the end.
-        let _ = self.asks.send(Ask::Line(prompt.to_owned()));
+        let _ = self.asks.send(EditorRequest::Line(prompt.to_owned()));
     }
 
     /// What was typed. Cancelling the call loses nothing.
@@ -72,7 +72,7 @@ impl Editor {
     pub fn remember(&self, statement: &str) {
         let lower = statement.to_ascii_lowercase();
         if !lower.contains("identified") && !lower.contains("password") {
-            let _ = self.asks.send(Ask::Remember(format!("{statement};")));
+            let _ = self.asks.send(EditorRequest::Remember(format!("{statement};")));
         }
     }
 }

@@ -9,14 +9,14 @@ const MAX_ROWS: usize = 10_000;
 const MAX_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Debug, Default)]
-pub struct Held {
+pub struct BufferedResults {
     pub answers: Vec<ServerRows>,
     set: Option<Set>,
     rows: usize,
     bytes: usize,
 }
 
-impl Held {
+impl BufferedResults {
     /// A sentence, once there is too much of it.
     #[must_use]
     pub fn too_much(&self) -> Option<String> {

@@ -14,9 +14,9 @@ use crate::cli::global::Format;
 use crate::failure::Failure;
 use crate::model::sql::Statement;
 
-use self::document::{Document, Syntax};
-use self::held::Held;
-use self::table::Table;
+use self::document::{SqlDocument, Syntax};
+use self::held::BufferedResults;
+use self::table::ResultTable;
 
 /// What is ready to be written to each stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,23 +27,23 @@ pub struct Page {
 
 /// Writes the results of one server.
 pub enum Writer {
-    People(Table),
-    Machines(Document),
+    People(ResultTable),
+    Machines(SqlDocument),
     /// Not yet: they are compared with others first.
-    Held(Held),
+    Held(BufferedResults),
 }
 
 impl Writer {
     /// `width`: columns of the terminal that stdout is, if it is one.
     #[must_use]
     pub fn new(format: Format, pod: &str, width: Option<u16>, headers: bool, colour: bool) -> Self {
-        let document = |syntax| Self::Machines(Document::new(syntax, pod));
+        let document = |syntax| Self::Machines(SqlDocument::new(syntax, pod));
         match format {
             Format::Json => document(Syntax::Json),
             Format::Yaml => document(Syntax::Yaml),
             Format::Jsonl => document(Syntax::Lines),
-            Format::Wide => Self::People(Table::new(None, headers, colour)),
-            Format::Table | Format::Name => Self::People(Table::new(width.map(usize::from), headers, colour)),
+            Format::Wide => Self::People(ResultTable::new(None, headers, colour)),
+            Format::Table | Format::Name => Self::People(ResultTable::new(width.map(usize::from), headers, colour)),
         }
     }
 

@@ -8,7 +8,7 @@ use super::table::cell;
 use crate::api::sql::client::{Done, Warning};
 use crate::failure::{Exit, Failure};
 use crate::model::sql::Statement;
-use crate::model::sql::compare::{Compared, Line, Matched, Set, Value, compare};
+use crate::model::sql::compare::{Compared, ComparedRow, Matched, Set, Value, compare};
 use crate::output::Screen;
 use crate::output::style::Label;
 use crate::output::styled::Styled;
@@ -22,7 +22,7 @@ pub struct ServerRows {
 
 /// The results of all statements on one server, and why they are incomplete.
 #[derive(Clone, Debug)]
-pub struct Server {
+pub struct ServerAnswers {
     pub pod: String,
     pub answers: Vec<ServerRows>,
     pub failure: Option<Failure>,
@@ -39,7 +39,7 @@ pub struct SqlComparison {
     #[serde(skip)]
     exit: Exit,
     #[serde(skip)]
-    answered: Vec<Server>,
+    answered: Vec<ServerAnswers>,
 }
 
 #[derive(Serialize)]
@@ -51,13 +51,14 @@ pub struct Comparison {
     pub line: usize,
     /// Whether all servers agree. `null`: those that responded agree, but not all responded.
     pub same: Option<bool>,
-    pub differences: Vec<Difference>,
+    pub differences: Vec<ResultDifference>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Difference {
+#[cfg_attr(test, schemars(rename = "Difference"))]
+pub struct ResultDifference {
     /// Number of the result set, from 1.
     pub result_set: usize,
     /// The first value of the row if rows were matched by it, else the number of the row, from 1.
@@ -76,7 +77,7 @@ pub struct ServerResult {
 
 impl SqlComparison {
     #[must_use]
-    pub fn new(statements: &[Statement], answered: Vec<Server>) -> Self {
+    pub fn new(statements: &[Statement], answered: Vec<ServerAnswers>) -> Self {
         // What was not seen weighs more than what failed: 8, 4, 1.
         let rank = |exit: &Exit| match exit {
             Exit::Interrupted => 4,
@@ -94,19 +95,19 @@ impl SqlComparison {
 }
 
 /// The result sets number `set` of statement `number`, of those servers that have one.
-fn sets_of(answered: &[Server], number: usize, set: usize) -> Vec<(&str, &Set)> {
+fn sets_of(answered: &[ServerAnswers], number: usize, set: usize) -> Vec<(&str, &Set)> {
     let one = |server| -> Option<(&str, &Set)> {
-        let server: &Server = server;
+        let server: &ServerAnswers = server;
         Some((server.pod.as_str(), server.answers.get(number)?.sets.get(set)?))
     };
     answered.iter().filter_map(one).collect()
 }
 
-fn most_sets(answered: &[Server], number: usize) -> usize {
+fn most_sets(answered: &[ServerAnswers], number: usize) -> usize {
     answered.iter().filter_map(|server| server.answers.get(number)).map(|answer| answer.sets.len()).max().unwrap_or_default()
 }
 
-fn comparison(number: usize, statement: &Statement, answered: &[Server]) -> Comparison {
+fn comparison(number: usize, statement: &Statement, answered: &[ServerAnswers]) -> Comparison {
     let mut differences = Vec::new();
     let mut complete = answered.iter().all(|server| server.answers.get(number).is_some_and(|answer| answer.done.error.is_none()));
     for set in 0..most_sets(answered, number) {
@@ -118,14 +119,14 @@ fn comparison(number: usize, statement: &Statement, answered: &[Server]) -> Comp
                 Matched::ByFirstColumn => line.rows.iter().flatten().find_map(|row| row.first().cloned()).flatten(),
                 Matched::Only | Matched::ByNumber => Some((at + 1).to_string()),
             };
-            differences.push(Difference { result_set: set + 1, row: key });
+            differences.push(ResultDifference { result_set: set + 1, row: key });
         }
     }
     let same = if differences.is_empty() { complete.then_some(true) } else { Some(false) };
     Comparison { statement: statement.text.clone(), line: statement.line, same, differences }
 }
 
-fn result(server: &Server, statements: &[Statement]) -> ServerResult {
+fn result(server: &ServerAnswers, statements: &[Statement]) -> ServerResult {
     let one = |(statement, answer): (&Statement, &ServerRows)| StatementResult {
         statement: statement.text.clone(),
         line: statement.line,
@@ -184,7 +185,7 @@ impl Screen for SqlComparison {
     }
 }
 
-fn warnings(answered: &[Server], number: usize) -> impl Iterator<Item = (&str, &Warning)> {
+fn warnings(answered: &[ServerAnswers], number: usize) -> impl Iterator<Item = (&str, &Warning)> {
     answered.iter().flat_map(move |server| {
         let warnings = server.answers.get(number).into_iter().flat_map(|answer| &answer.done.warnings);
         warnings.map(|warning| (server.pod.as_str(), warning))
@@ -235,7 +236,7 @@ fn show(pods: &[&str], compared: &Compared, out: &mut Styled) {
 }
 
 /// A row that is the same everywhere once, any other once per server.
-fn per_server(pods: &[&str], line: &Line) -> Vec<(bool, Vec<String>)> {
+fn per_server(pods: &[&str], line: &ComparedRow) -> Vec<(bool, Vec<String>)> {
     let told = |name: &str, row: &Option<&[Value]>| {
         let values = row.map_or(vec!["(no row)".to_owned()], |row| row.iter().map(cell).collect());
         std::iter::once(name.to_owned()).chain(values).collect()

@@ -16,7 +16,7 @@ const HELD_ROWS: usize = 200;
 const HELD_BYTES: usize = 256 << 10;
 const GAP: &str = "  ";
 
-pub struct Table {
+pub struct ResultTable {
     /// Columns of the terminal; `None`: the width is not limited.
     width: Option<usize>,
     headers: bool,
@@ -35,7 +35,7 @@ pub struct Table {
     sets_of_statement: u64,
 }
 
-impl Table {
+impl ResultTable {
     #[must_use]
     pub fn new(width: Option<usize>, headers: bool, colour: bool) -> Self {
         Self {

@@ -17,7 +17,7 @@ const RECENT: usize = 5;
 const KEYS: &str = "q: end · Ctrl-C: interrupt";
 
 /// What was seen last, and what has changed.
-pub struct Followed {
+pub struct StatusHistory {
     items: Vec<Status>,
     lost: Option<Lost>,
     /// A row each, even if there is only one.
@@ -29,7 +29,7 @@ pub struct Followed {
     begun: bool,
 }
 
-impl Followed {
+impl StatusHistory {
     #[must_use]
     pub const fn new(always_rows: bool) -> Self {
         Self { items: Vec::new(), lost: None, always_rows, recent: VecDeque::new(), news: Vec::new(), begun: false }

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::transfer::TransferStatus;
-use crate::model::galera::{Apart, Component, Groups, Other, Who, donors};
+use crate::model::galera::{Apart, Component, Groups, Other, OtherMemberKind, donors};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::transfer::Transfer;
-use crate::model::wsrep::{ClusterStatus, Status};
+use crate::model::wsrep::{ClusterStatus, WsrepStatus};
 
 /// The Galera state of a cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -86,7 +86,7 @@ pub struct GcacheReach {
 }
 
 /// `wsrep_cluster_status` as the server writes it.
-pub(super) fn cluster_status(status: &Status) -> &str {
+pub(super) fn cluster_status(status: &WsrepStatus) -> &str {
     match &status.cluster_status {
         ClusterStatus::Primary => "Primary",
         ClusterStatus::NonPrimary => "non-Primary",
@@ -112,12 +112,12 @@ impl GaleraStatus {
         let transfers = Transfers::of(seen, groups);
         let names = |ordinals: &BTreeSet<Ordinal>| ordinals.iter().map(|ordinal| seen.pod_name(*ordinal)).collect();
         let outside = groups.apart.iter().filter(|(_, why)| matches!(why, Apart::Disconnected | Apart::NotGalera));
-        let answers: Vec<(Ordinal, &Status)> = seen
+        let answers: Vec<(Ordinal, &WsrepStatus)> = seen
             .members
             .iter()
             .filter_map(|(ordinal, member)| Some((*ordinal, &member.server.known().ok()?.galera.as_ref()?.status)))
             .collect();
-        let flow = |of: fn(&Status) -> f64| answers.iter().map(|(_, status)| of(status)).reduce(f64::max);
+        let flow = |of: fn(&WsrepStatus) -> f64| answers.iter().map(|(_, status)| of(status)).reduce(f64::max);
         let throttling = answers.iter().filter(|(_, status)| status.flow_control.sent > 0);
         Self {
             components: groups.components.iter().map(|component| ComponentStatus::new(seen, component)).collect(),
@@ -143,10 +143,10 @@ impl ComponentStatus {
     fn new(seen: &Snapshot, component: &Component) -> Self {
         let other = |other: &Other| {
             let (kind, pod) = match other.who {
-                Who::Arbitrator => (OtherKind::Arbitrator, None),
-                Who::Unresponsive(ordinal) => (OtherKind::Unresponsive, Some(ordinal)),
-                Who::Elsewhere(ordinal) => (OtherKind::Elsewhere, Some(ordinal)),
-                Who::Stranger => (OtherKind::Stranger, None),
+                OtherMemberKind::Arbitrator => (OtherKind::Arbitrator, None),
+                OtherMemberKind::Unresponsive(ordinal) => (OtherKind::Unresponsive, Some(ordinal)),
+                OtherMemberKind::Elsewhere(ordinal) => (OtherKind::Elsewhere, Some(ordinal)),
+                OtherMemberKind::Stranger => (OtherKind::Stranger, None),
             };
             let name = pod.map_or_else(|| other.name.clone(), |ordinal| seen.pod_name(ordinal));
             OtherMember { name, address: other.address.clone(), kind }
@@ -176,7 +176,7 @@ impl OtherKind {
     }
 }
 
-fn gcache_reach(seen: &Snapshot, answers: &[(Ordinal, &Status)]) -> Option<GcacheReach> {
+fn gcache_reach(seen: &Snapshot, answers: &[(Ordinal, &WsrepStatus)]) -> Option<GcacheReach> {
     let primary = answers.iter().filter(|(_, status)| status.cluster_status == ClusterStatus::Primary);
     let reach = primary.filter_map(|(ordinal, status)| {
         let (from, last) = (status.cached_downto?, status.last_committed?);

@@ -7,7 +7,7 @@ use super::unknown::{Unknown, split};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Layout;
 use crate::model::manager::{Manager, Operator};
-use crate::model::operator::{Backup, Condition, Mode, OperatorView};
+use crate::model::operator::{ClusterMode, Condition, OperatorBackup, OperatorView};
 use crate::model::snapshot::Snapshot;
 use crate::output::age::age;
 
@@ -211,9 +211,9 @@ impl OperatorWords {
         };
         Self {
             mode: match view.spec.mode {
-                Mode::Galera => OperatorMode::Galera,
-                Mode::Replication => OperatorMode::Replication,
-                Mode::Standalone => OperatorMode::Standalone,
+                ClusterMode::Galera => OperatorMode::Galera,
+                ClusterMode::Replication => OperatorMode::Replication,
+                ClusterMode::Standalone => OperatorMode::Standalone,
             },
             replicas: view.spec.replicas,
             suspended: view.spec.suspended,
@@ -227,7 +227,7 @@ impl OperatorWords {
 }
 
 impl BackupStatus {
-    fn new(backup: &Backup) -> Self {
+    fn new(backup: &OperatorBackup) -> Self {
         Self {
             kind: backup.kind.name().to_owned(),
             name: backup.name.clone(),

@@ -19,7 +19,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 pub use self::changes::changes;
-pub use self::followed::Followed;
+pub use self::followed::StatusHistory;
 use self::galera::Transfers;
 pub use self::galera::{ComponentStatus, GaleraStatus, GcacheReach, OtherKind, OtherMember};
 pub use self::list::StatusList;
@@ -50,7 +50,8 @@ use crate::model::topology;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub enum Topology {
+#[cfg_attr(test, schemars(rename = "Topology"))]
+pub enum TopologyStatus {
     Galera,
     Replication,
     /// One server.
@@ -61,7 +62,7 @@ pub enum Topology {
     Unknown,
 }
 
-impl From<&topology::Topology> for Topology {
+impl From<&topology::Topology> for TopologyStatus {
     fn from(topology: &topology::Topology) -> Self {
         match topology {
             topology::Topology::Galera => Self::Galera,
@@ -73,7 +74,7 @@ impl From<&topology::Topology> for Topology {
     }
 }
 
-impl Topology {
+impl TopologyStatus {
     const fn name(self) -> &'static str {
         match self {
             Self::Galera => "Galera",
@@ -94,7 +95,7 @@ pub struct Status {
     pub taken: Timestamp,
     pub namespace: String,
     pub name: String,
-    pub topology: Topology,
+    pub topology: TopologyStatus,
     pub manager: ManagerStatus,
     pub state: State,
     /// The verdict in one line, for people. The text may change.

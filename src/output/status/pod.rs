@@ -70,7 +70,7 @@ pub struct PodStatus {
     pub server: Option<ServerStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server_unknown: Option<Unknown>,
-    pub files: Option<FilesStatus>,
+    pub files: Option<PodFilesStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files_unknown: Option<Unknown>,
 }
@@ -80,7 +80,7 @@ impl PodStatus {
         let pod = member.pod.as_ref();
         let container = pod.and_then(|pod| database(seen, pod));
         let (server, server_unknown) = split(&member.server, |server| ServerStatus::new(seen, ordinal, server));
-        let (files, files_unknown) = split(&member.files, |disk| FilesStatus::from(disk));
+        let (files, files_unknown) = split(&member.files, |disk| PodFilesStatus::from(disk));
         Self {
             name: seen.pod_name(ordinal),
             ordinal: ordinal.0,
@@ -284,7 +284,8 @@ impl From<&Galera> for MemberStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct FilesStatus {
+#[cfg_attr(test, schemars(rename = "FilesStatus"))]
+pub struct PodFilesStatus {
     pub asked: Timestamp,
     pub datadir: String,
     pub initialised: bool,
@@ -311,7 +312,7 @@ pub struct GrastateStatus {
     pub safe_to_bootstrap: Option<bool>,
 }
 
-impl From<&Disk> for FilesStatus {
+impl From<&Disk> for PodFilesStatus {
     fn from(disk: &Disk) -> Self {
         let grastate = match &disk.grastate {
             StateFile::Parsed(grastate) => Some(GrastateStatus {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::pod::{PodStatus, ServerStatus};
-use super::{Role, Status, Topology, Unseen, blocks};
+use super::{Role, Status, TopologyStatus, Unseen, blocks};
 use crate::decide::State;
 use crate::decide::rules;
 use crate::model::fact::Why;
@@ -53,11 +53,11 @@ fn headline(status: &Status, out: &mut Styled) {
         versions => format!(", MariaDB {}", versions.join(" and ")),
     };
     let topology = match status.topology {
-        Topology::Galera => "Galera",
-        Topology::Replication => "replication",
-        Topology::Single => "single server",
-        Topology::Independent => "independent servers",
-        Topology::Unknown => "topology unknown",
+        TopologyStatus::Galera => "Galera",
+        TopologyStatus::Replication => "replication",
+        TopologyStatus::Single => "single server",
+        TopologyStatus::Independent => "independent servers",
+        TopologyStatus::Unknown => "topology unknown",
     };
     let at = status.taken.strftime("%H:%M:%S UTC");
     let what = if status.set_exists {
@@ -116,8 +116,8 @@ fn findings(status: &Status, out: &mut Styled) {
 type Cell = fn(&Status, &PodStatus) -> Span;
 
 fn pods(status: &Status, wide: bool, out: &mut Styled) {
-    let galera = status.topology == Topology::Galera;
-    let replicates = status.topology == Topology::Replication;
+    let galera = status.topology == TopologyStatus::Galera;
+    let replicates = status.topology == TopologyStatus::Replication;
     let column = |head, yields, cell: Cell| Some((Column { head, yields }, cell));
     let columns = [
         column("POD", 0, |_, pod| Span::plain(&pod.name)),

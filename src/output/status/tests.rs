@@ -4,11 +4,11 @@ use insta::assert_snapshot;
 use jiff::Timestamp;
 
 use super::{Status, StatusList};
-use crate::cli::global::{Colour, Connection, Format, Output};
+use crate::cli::global::{Colour, ConnectionArgs, Format, Output};
 use crate::decide::finding::Severity;
 use crate::decide::verdict;
 use crate::failure::Exit;
-use crate::model::disk::{Copying, Side};
+use crate::model::disk::{Copying, TransferSide};
 use crate::model::fact::{Fact, Obstacle, Why};
 use crate::model::kubernetes::{ContainerEnd, ContainerState};
 use crate::model::names::Ordinal;
@@ -23,7 +23,7 @@ use crate::output::{Printer, Screen, schema};
 use crate::process::Process;
 
 fn status(seen: &Snapshot) -> Status {
-    let connection = Connection { namespace: Some("shop".to_owned()), ..Connection::default() };
+    let connection = ConnectionArgs { namespace: Some("shop".to_owned()), ..ConnectionArgs::default() };
     Status::new(seen, &verdict(seen), Some(Severity::Error), &OwnFlags::new(&connection, None, false))
 }
 
@@ -142,7 +142,7 @@ fn a_state_transfer() {
         let (method, peer, bytes) = ("mariabackup".to_owned(), peer.map(str::to_owned), Some(mib << 20));
         Some(Copying { side, method, seconds: 20, peer, bytes })
     };
-    files_of(&mut seen, 2).copying = copying(Side::Joiner, None, 45);
+    files_of(&mut seen, 2).copying = copying(TransferSide::Joiner, None, 45);
     let transfer = |seen: &Snapshot| {
         let status = status(seen);
         schema::check(&print(&status, Format::Json, Colour::Auto));
@@ -152,7 +152,7 @@ fn a_state_transfer() {
     let (words, json) = transfer(&seen);
     assert_eq!(words, "db-0 → db-2 by mariabackup: 45 MiB in 20s, 2.2 MiB/s");
     assert_snapshot!("state_transfer_unknown_size", json);
-    files_of(&mut seen, 0).copying = copying(Side::Donor, Some("db-2.db.shop"), 1900);
+    files_of(&mut seen, 0).copying = copying(TransferSide::Donor, Some("db-2.db.shop"), 1900);
     let (words, json) = transfer(&seen);
     assert_eq!(words, "db-0 → db-2 by mariabackup: 45 MiB of about 1.8 GiB in 20s, 2.2 MiB/s, at least 13m left");
     assert_snapshot!("state_transfer_progress", json);

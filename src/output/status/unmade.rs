@@ -1,7 +1,7 @@
 //! A `MariaDB` object without a StatefulSet, in the same document.
 
 use super::manager::{ManagerKind, ManagerStatus, OperatorStatus};
-use super::{FindingStatus, Status, Topology, Unseen};
+use super::{FindingStatus, Status, TopologyStatus, Unseen};
 use crate::decide::finding::Severity;
 use crate::decide::verdict::of_unmade;
 use crate::decide::{self, Gap, Unobserved};
@@ -18,7 +18,7 @@ impl Status {
         let operator = Some(OperatorStatus::of_unmade(&unmade.view));
         Self {
             taken: unmade.taken,
-            topology: Topology::Unknown,
+            topology: TopologyStatus::Unknown,
             manager: ManagerStatus { kind: ManagerKind::Operator, chart: None, operator },
             state: verdict.state,
             exit_code: exit.code(),

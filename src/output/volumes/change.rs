@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::carry_out::volumes::{Did, Item, Outcome, Report};
+use crate::carry_out::volumes::{Did, Item, VolumeOutcome, VolumeReport};
 use crate::failure::Exit;
 use crate::model::fact::Fact;
 use crate::model::names::Target;
@@ -136,23 +136,23 @@ const fn result(did: Did) -> &'static str {
     }
 }
 
-const fn outcome(outcome: Outcome) -> &'static str {
+const fn outcome(outcome: VolumeOutcome) -> &'static str {
     match outcome {
-        Outcome::Done => "done",
-        Outcome::NothingToDo => "nothingToDo",
-        Outcome::Planned => "planned",
-        Outcome::Denied => "denied",
-        Outcome::Declined => "declined",
-        Outcome::NoTerminal => "notConfirmed",
-        Outcome::Stopped => "stopped",
-        Outcome::TimedOut => "timedOut",
-        Outcome::Failed => "failed",
+        VolumeOutcome::Done => "done",
+        VolumeOutcome::NothingToDo => "nothingToDo",
+        VolumeOutcome::Planned => "planned",
+        VolumeOutcome::Denied => "denied",
+        VolumeOutcome::Declined => "declined",
+        VolumeOutcome::NoTerminal => "notConfirmed",
+        VolumeOutcome::Stopped => "stopped",
+        VolumeOutcome::TimedOut => "timedOut",
+        VolumeOutcome::Failed => "failed",
     }
 }
 
 impl VolumeChange {
     #[must_use]
-    pub fn new(target: &Target, command: &str, report: &Report, left: Vec<String>, flags: &OwnFlags) -> Self {
+    pub fn new(target: &Target, command: &str, report: &VolumeReport, left: Vec<String>, flags: &OwnFlags) -> Self {
         let exit = report.outcome.exit();
         Self {
             namespace: target.namespace.clone(),

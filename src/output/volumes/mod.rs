@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::carry_out::volumes::list::Found;
+use crate::carry_out::volumes::list::VolumeInventory;
 use crate::decide::helper::Helper;
 use crate::decide::volumes::belongs::By;
-use crate::decide::volumes::list::{Entry, Stands, Verdict};
+use crate::decide::volumes::list::{Entry, Stands, VolumeVerdict};
 use crate::failure::Exit;
 use crate::model::fact::Why;
 use crate::model::names::Target;
@@ -111,11 +111,11 @@ impl VolumeStatus {
             Stands::Unknown(why) => (None, Some(why.into())),
         };
         let (verdict, because) = match verdict {
-            Verdict::InUse => ("inUse", None),
-            Verdict::Wanted => ("wanted", None),
-            Verdict::MayGo(because) => ("mayGo", Some(because.clone())),
-            Verdict::Keep(because) => ("keep", Some(because.clone())),
-            Verdict::Going(rescue) => ("beingDeleted", rescue.clone()),
+            VolumeVerdict::InUse => ("inUse", None),
+            VolumeVerdict::Wanted => ("wanted", None),
+            VolumeVerdict::MayGo(because) => ("mayGo", Some(because.clone())),
+            VolumeVerdict::Keep(because) => ("keep", Some(because.clone())),
+            VolumeVerdict::Going(rescue) => ("beingDeleted", rescue.clone()),
         };
         let by = match belongs.by {
             By::Template(_) => "claimTemplate",
@@ -152,7 +152,7 @@ impl VolumeStatus {
 
 impl VolumeList {
     #[must_use]
-    pub fn new(found: &Found, left: Vec<String>) -> Self {
+    pub fn new(found: &VolumeInventory, left: Vec<String>) -> Self {
         let unseen = found.unseen.iter().map(|(fact, why)| {
             let Unknown { reason, message } = why.into();
             UnseenKind { fact: (*fact).to_owned(), reason, message }

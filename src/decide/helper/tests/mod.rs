@@ -49,7 +49,7 @@ fn template() -> Value {
     })
 }
 
-fn helper(kind: Kind, ordinal: u32, seen: &Snapshot) -> Helper {
+fn helper(kind: HelperKind, ordinal: u32, seen: &Snapshot) -> Helper {
     let template = template();
     let set = &seen.objects.stateful_set;
     let pod = seen.members[&Ordinal(ordinal)].pod.as_ref();
@@ -59,7 +59,7 @@ fn helper(kind: Kind, ordinal: u32, seen: &Snapshot) -> Helper {
 #[test]
 fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
     let seen = healthy_galera();
-    let helper = helper(Kind::Inspect, 1, &seen);
+    let helper = helper(HelperKind::Inspect, 1, &seen);
     let spec = &helper.job["spec"]["template"]["spec"];
     // No init container or command of the pod template, no token, no probe, no sidecar (safety C1).
     assert_eq!(spec["initContainers"], json!([]));
@@ -91,7 +91,7 @@ fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
 #[test]
 fn a_recoverer_is_the_server_without_its_start() {
     let seen = healthy_galera();
-    let helper = helper(Kind::Recover, 2, &seen);
+    let helper = helper(HelperKind::Recover, 2, &seen);
     let spec = &helper.job["spec"]["template"]["spec"];
     let container = &spec["containers"][0];
     let command: Vec<&str> = container["command"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
@@ -117,7 +117,7 @@ fn a_recoverer_is_the_server_without_its_start() {
 #[test]
 fn no_helper_carries_a_token_that_the_template_mounts_itself() {
     let seen = healthy_galera();
-    for kind in [Kind::Inspect, Kind::Recover] {
+    for kind in [HelperKind::Inspect, HelperKind::Recover] {
         assert!(!helper(kind, 0, &seen).job.to_string().contains("serviceAccountToken"), "{kind:?}");
     }
 }
@@ -130,7 +130,7 @@ fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
     let mounts = template["spec"]["containers"][1]["volumeMounts"].as_array_mut().unwrap();
     mounts.push(json!({"name": "galera", "mountPath": "/etc/mysql/mariadb.conf.d"}));
     let helper = Template { set: &seen.objects.stateful_set, template: &template }
-        .helper(Ordinal(1), Kind::Recover, None, Some("/var/lib/mysql"))
+        .helper(Ordinal(1), HelperKind::Recover, None, Some("/var/lib/mysql"))
         .unwrap();
     let written = |claim: &str| helper.claims.iter().find(|(name, _)| name == claim).map(|(_, written)| *written);
     assert_eq!((written("data-db-1"), written("galera-db-1")), (Some(true), Some(false)), "{:?}", helper.claims);
@@ -139,7 +139,7 @@ fn recovery_may_write_to_the_data_and_not_to_a_volume_of_configuration() {
 #[test]
 fn no_selector_of_the_set_finds_a_helper_and_no_set_adopts_it() {
     let seen = healthy_galera();
-    for kind in [Kind::Inspect, Kind::Recover] {
+    for kind in [HelperKind::Inspect, HelperKind::Recover] {
         let helper = helper(kind, 0, &seen);
         let metadata = &helper.job["spec"]["template"]["metadata"];
         let labels = metadata["labels"].as_object().unwrap();
@@ -165,7 +165,7 @@ fn names_fit_however_long_the_set_is_called() {
     set.name = "a".repeat(39) + "-" + &"b".repeat(20);
     let template = template();
     let helper = Template { set: &set, template: &template }
-        .helper(Ordinal(4_000_000_000), Kind::Recover, None, Some("/var/lib/mysql"))
+        .helper(Ordinal(4_000_000_000), HelperKind::Recover, None, Some("/var/lib/mysql"))
         .unwrap();
     assert!(helper.name.len() < 63 && !helper.name.contains("--"), "{}", helper.name);
     // The claims keep the whole name.
@@ -175,7 +175,7 @@ fn names_fit_however_long_the_set_is_called() {
 #[test]
 fn recovery_does_not_guess_where_the_data_is() {
     let (set, template) = (stateful_set(1), template());
-    let made = Template { set: &set, template: &template }.helper(Ordinal(0), Kind::Recover, None, None);
+    let made = Template { set: &set, template: &template }.helper(Ordinal(0), HelperKind::Recover, None, None);
     assert!(made.is_err_and(|why| why.contains("was not found")));
 }
 
@@ -184,9 +184,9 @@ fn a_tag_is_kept_where_no_digest_is_known() {
     let mut seen = healthy_galera();
     let database = &mut seen.members.get_mut(&Ordinal(0)).unwrap().pod.as_mut().unwrap().containers[0];
     database.image_id = "sha256:0123".to_owned();
-    assert_eq!(helper(Kind::Inspect, 0, &seen).image, "mariadb:10.11");
+    assert_eq!(helper(HelperKind::Inspect, 0, &seen).image, "mariadb:10.11");
     seen.members.get_mut(&Ordinal(0)).unwrap().pod = None;
-    let helper = helper(Kind::Inspect, 0, &seen);
+    let helper = helper(HelperKind::Inspect, 0, &seen);
     assert_eq!((helper.image.as_str(), helper.node), ("mariadb:10.11", None));
     assert_eq!(helper.job["spec"]["template"]["spec"]["nodeSelector"]["disk"], "ssd");
 }
@@ -196,7 +196,8 @@ fn data_without_a_claim_has_no_helper() {
     let seen = healthy_galera();
     let mut template = template();
     template["spec"]["containers"][1]["volumeMounts"] = json!([{"name": "rendered", "mountPath": "/var/lib/mysql"}]);
-    let refused = Template { set: &seen.objects.stateful_set, template: &template }.helper(Ordinal(0), Kind::Inspect, None, None);
+    let refused =
+        Template { set: &seen.objects.stateful_set, template: &template }.helper(Ordinal(0), HelperKind::Inspect, None, None);
     assert_eq!(refused.unwrap_err(), "its data is not on a PVC, so it was deleted with its pod");
 }
 
@@ -208,7 +209,7 @@ fn down(seen: &mut Snapshot, ordinal: u32) {
         ContainerState::Waiting { reason: "CrashLoopBackOff".to_owned(), message: String::new() };
 }
 
-fn ordinals(plan: &Plan) -> (Vec<u32>, Vec<(u32, &str)>) {
+fn ordinals(plan: &HelperPlan) -> (Vec<u32>, Vec<(u32, &str)>) {
     let helpers = plan.helpers.iter().map(|helper| helper.ordinal.0).collect();
     (helpers, plan.impossible.iter().map(|(ordinal, why)| (ordinal.0, why.as_str())).collect())
 }
@@ -376,7 +377,7 @@ fn a_state_is_written_only_over_what_was_seen_and_can_be_reverted() {
 #[test]
 fn a_pod_that_admission_changed_is_not_accepted() {
     let seen = healthy_galera();
-    for kind in [Kind::Inspect, Kind::Recover] {
+    for kind in [HelperKind::Inspect, HelperKind::Recover] {
         let helper = helper(kind, 0, &seen);
         assert_eq!(accepted(&helper, &helper.pod()), Ok(()));
         let mut injected = helper.pod();
@@ -386,7 +387,7 @@ fn a_pod_that_admission_changed_is_not_accepted() {
             .push(json!({"name": "istio-proxy", "restartPolicy": "Always"}));
         assert!(accepted(&helper, &injected).unwrap_err().contains("istio-proxy"));
     }
-    let helper = helper(Kind::Inspect, 0, &seen);
+    let helper = helper(HelperKind::Inspect, 0, &seen);
     let mut writable = helper.pod();
     writable["spec"]["volumes"][0]["persistentVolumeClaim"]["readOnly"] = json!(false);
     assert!(accepted(&helper, &writable).is_err());

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::super::{Kind, Template, finished, way_to};
+use super::super::{HelperKind, Template, finished, way_to};
 use super::template;
 use crate::model::names::Ordinal;
 use crate::model::testing::stateful_set;
@@ -12,7 +12,7 @@ fn a_seeder_writes_to_the_new_volume_alone_and_listens_to_one_server() {
     let (set, template) = (stateful_set(3), template());
     let template = Template { set: &set, template: &template };
     let helper = template.seeder(Ordinal(3), "/var/lib/mysql", "10.0.0.12").unwrap();
-    assert_eq!((helper.kind, helper.name.as_str()), (Kind::Seed, "db-3-seed"));
+    assert_eq!((helper.kind, helper.name.as_str()), (HelperKind::Seed, "db-3-seed"));
     assert_eq!(helper.claims, [("data-db-3".to_owned(), true)]);
     let spec = &helper.job["spec"]["template"]["spec"];
     let listen = "TCP4-LISTEN:4444,reuseaddr,range=10.0.0.12/32,accept-timeout=120";

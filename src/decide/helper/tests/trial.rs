@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::super::switch::reached;
-use super::super::{Kind, Template};
+use super::super::{HelperKind, Template};
 use super::template;
 use crate::model::names::Ordinal;
 use crate::model::testing::healthy_galera;
@@ -72,7 +72,7 @@ fn a_helper_finds_the_folder_that_a_variable_names() {
         {"name": "FOLDER", "value": "galera/$(POD)"},
     ]);
     database["volumeMounts"] = json!([{"name": "extra", "mountPath": "/var/lib/mysql", "subPathExpr": "$(FOLDER)"}]);
-    for kind in [Kind::Inspect, Kind::Recover] {
+    for kind in [HelperKind::Inspect, HelperKind::Recover] {
         let helper = Template { set: &seen.objects.stateful_set, template: &template }
             .helper(Ordinal(2), kind, None, Some("/var/lib/mysql"))
             .unwrap();
@@ -81,6 +81,6 @@ fn a_helper_finds_the_folder_that_a_variable_names() {
         let variables = container["env"].as_array().unwrap();
         let pod = json!({"name": "POD", "value": "db-2"});
         assert!(variables.contains(&pod), "{kind:?}: {variables:?}");
-        assert_eq!(variables.len(), if kind == Kind::Inspect { 2 } else { 3 }, "a reader gets no secret");
+        assert_eq!(variables.len(), if kind == HelperKind::Inspect { 2 } else { 3 }, "a reader gets no secret");
     }
 }

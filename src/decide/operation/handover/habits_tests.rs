@@ -54,7 +54,7 @@ fn a_replica_that_cannot_be_promoted_can_follow() {
         change(server_of(&mut seen, 2));
         handover(&seen).unwrap();
         change(server_of(&mut seen, 1));
-        assert!(matches!(handover(&seen), Err(Obstacle::Candidate(_))));
+        assert!(matches!(handover(&seen), Err(PromotionObstacle::Candidate(_))));
     }
 }
 
@@ -84,7 +84,7 @@ fn semi_sync_moves_unless_the_new_primary_has_it() {
 #[test]
 fn a_service_may_select_the_ordinal() {
     assert_eq!(handover(&selecting(POD_INDEX, "0")).unwrap().services, ["db-sql"]);
-    assert!(matches!(handover(&selecting(POD_INDEX, "2")), Err(Obstacle::Clients(_))));
+    assert!(matches!(handover(&selecting(POD_INDEX, "2")), Err(PromotionObstacle::Clients(_))));
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn labels_of_other_clusters_and_of_the_whole_set_are_not_moved() {
     let mut whole = selecting("role", "primary");
     whole.objects.stateful_set.selector.insert("role".to_owned(), "primary".to_owned());
     for seen in [other, whole] {
-        assert!(matches!(handover(&seen), Err(Obstacle::Clients(_))));
+        assert!(matches!(handover(&seen), Err(PromotionObstacle::Clients(_))));
     }
 }
 

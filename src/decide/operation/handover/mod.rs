@@ -28,7 +28,7 @@ use super::action::{Action, Handover, SemiSyncWait};
 use super::formation::server;
 use super::plan::Step;
 
-pub use obstacle::{Obstacle, away, cannot_attach, cannot_lead, host_of, incomplete, needs_logs, remedies};
+pub use obstacle::{PromotionObstacle, away, cannot_attach, cannot_lead, host_of, incomplete, needs_logs, remedies};
 pub use routing::services;
 
 use obstacle::{no_service, obstacle};
@@ -58,7 +58,12 @@ impl Handover {
     ///
     /// # Errors
     /// A fact that is needed is not known. Inside of it: why it cannot be done here.
-    pub fn of(seen: &Snapshot, from: Ordinal, to: Ordinal, away: BTreeSet<Ordinal>) -> Result<Result<Self, Obstacle>, Why> {
+    pub fn of(
+        seen: &Snapshot,
+        from: Ordinal,
+        to: Ordinal,
+        away: BTreeSet<Ordinal>,
+    ) -> Result<Result<Self, PromotionObstacle>, Why> {
         let services = leading_to(seen, from)?;
         Ok(Self::without_services(seen, from, to, away).and_then(|handover| {
             if services.is_empty() { Err(no_service(&seen.pod_name(from))) } else { Ok(handover.moving(seen, services)) }
@@ -69,7 +74,12 @@ impl Handover {
     ///
     /// # Errors
     /// Why it cannot be done here.
-    pub fn without_services(seen: &Snapshot, from: Ordinal, to: Ordinal, away: BTreeSet<Ordinal>) -> Result<Self, Obstacle> {
+    pub fn without_services(
+        seen: &Snapshot,
+        from: Ordinal,
+        to: Ordinal,
+        away: BTreeSet<Ordinal>,
+    ) -> Result<Self, PromotionObstacle> {
         obstacle(seen, from, to, &away)
             .map_or(Ok(Self { away, semi_sync: moved_semi_sync(seen, from, to), ..Self::new(from, to) }), Err)
     }
@@ -78,7 +88,12 @@ impl Handover {
     ///
     /// # Errors
     /// As [`Self::of`].
-    pub fn of_failed(seen: &Snapshot, from: Ordinal, to: Ordinal, external: bool) -> Result<Result<Self, Obstacle>, Why> {
+    pub fn of_failed(
+        seen: &Snapshot,
+        from: Ordinal,
+        to: Ordinal,
+        external: bool,
+    ) -> Result<Result<Self, PromotionObstacle>, Why> {
         let services = if external { Vec::new() } else { leading_to(seen, from)? };
         if services.is_empty() && !external {
             return Ok(Err(no_service(&seen.pod_name(from))));

@@ -15,7 +15,7 @@ use super::{server, written_alone};
 
 /// Why another server cannot be promoted in place of the primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum PromotionObstacle {
     /// No Service selects only the old primary, so clients would not reach the new one.
     Clients(String),
     /// This server cannot become the primary; another one may.
@@ -26,7 +26,7 @@ pub enum Obstacle {
     StartsWritable(String),
 }
 
-impl Obstacle {
+impl PromotionObstacle {
     #[must_use]
     pub fn because(&self) -> &str {
         match self {
@@ -35,8 +35,8 @@ impl Obstacle {
     }
 }
 
-pub(super) fn no_service(pod: &str) -> Obstacle {
-    Obstacle::Clients(format!(
+pub(super) fn no_service(pod: &str) -> PromotionObstacle {
+    PromotionObstacle::Clients(format!(
         "no Service selects {pod} by {POD_NAME}, its ordinal or its role: it is unknown how clients reach it"
     ))
 }
@@ -71,40 +71,42 @@ pub fn away(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ord
 }
 
 /// What keeps a server from becoming the primary, or the old one from becoming a replica.
-pub(super) fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTreeSet<Ordinal>) -> Option<Obstacle> {
+pub(super) fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTreeSet<Ordinal>) -> Option<PromotionObstacle> {
     let (old, new) = (seen.pod_name(from), seen.pod_name(to));
     for (ordinal, _) in seen.expected().filter(|(ordinal, _)| *ordinal != from && !away.contains(ordinal)) {
         let pod = seen.pod_name(ordinal);
         let Some(replica) = server(seen, ordinal) else {
             let why = format!("{pod} does not respond");
-            return Some(if ordinal == to { Obstacle::Candidate(why) } else { Obstacle::Others(why) });
+            return Some(if ordinal == to { PromotionObstacle::Candidate(why) } else { PromotionObstacle::Others(why) });
         };
         if ordinal == to {
             if let Some(why) = cannot_lead(seen, ordinal, from) {
-                return Some(Obstacle::Candidate(format!("{pod} {why}")));
+                return Some(PromotionObstacle::Candidate(format!("{pod} {why}")));
             }
         } else if let Some(why) = unlike(seen, ordinal, replica, from) {
-            return Some(Obstacle::Others(format!("{pod} {why}")));
+            return Some(PromotionObstacle::Others(format!("{pod} {why}")));
         } else if let Some(why) = beyond_log(seen, ordinal, to).filter(|_| replica.is_delayed()) {
-            return Some(Obstacle::Candidate(format!("the delayed replica {pod} {why}")));
+            return Some(PromotionObstacle::Candidate(format!("the delayed replica {pod} {why}")));
         }
     }
     let both = server(seen, to).zip(server(seen, from));
     if let Some(errant) = both.and_then(|(new, old)| written_alone(new, old)) {
         let why = format!("{new} has transactions that {old} lacks ({errant}): the others would never get them");
-        return Some(Obstacle::Candidate(why));
+        return Some(PromotionObstacle::Candidate(why));
     }
     if !server(seen, from).is_some_and(continues) {
         let why = format!(
             "gtid_current_pos of {old} is not the last position in its binary log, so it could not continue from there as a replica"
         );
-        return Some(Obstacle::Others(why));
+        return Some(PromotionObstacle::Others(why));
     }
     let files = seen.members.get(&from).and_then(|member| member.files.known().ok());
     match files.and_then(|disk| disk.starts_read_only) {
         Some(true) => None,
-        Some(false) => Some(Obstacle::StartsWritable(format!("read_only at the next start of {old}, by its configuration: OFF"))),
-        None => Some(Obstacle::Others(format!("it is unknown whether the configuration of {old} starts it read-only"))),
+        Some(false) => {
+            Some(PromotionObstacle::StartsWritable(format!("read_only at the next start of {old}, by its configuration: OFF")))
+        }
+        None => Some(PromotionObstacle::Others(format!("it is unknown whether the configuration of {old} starts it read-only"))),
     }
 }
 

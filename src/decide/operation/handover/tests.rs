@@ -22,7 +22,7 @@ fn selector(seen: &mut Snapshot) -> &mut String {
     services[1].selector.get_mut(POD_NAME).unwrap()
 }
 
-pub(super) fn handover(seen: &Snapshot) -> Result<Handover, Obstacle> {
+pub(super) fn handover(seen: &Snapshot) -> Result<Handover, PromotionObstacle> {
     Handover::of(seen, Ordinal(0), Ordinal(1), BTreeSet::new()).unwrap()
 }
 

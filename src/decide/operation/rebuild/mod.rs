@@ -21,7 +21,7 @@ use crate::decide::can_stop::Load;
 use crate::decide::helper::taken;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::ONE_POD_ONLY;
-use crate::model::disk::{Disk, Side, StateFile};
+use crate::model::disk::{Disk, StateFile, TransferSide};
 use crate::model::fact::Why;
 use crate::model::galera::Groups;
 use crate::model::kubernetes::Pod;
@@ -34,12 +34,12 @@ use super::gates::{AGREE, JOIN, changed_outside, synced, wait};
 use super::learned::Learned;
 use super::memo::Memo;
 use super::plan::{Decision, Loss, Plan, Refusal, Step};
-use super::procedure::{Ask, Procedure};
+use super::procedure::{Inquiry, Procedure};
 
 pub(super) use source::held_back;
 pub use source::{account_rejected, donors_with_account};
 
-use source::Source;
+use source::DonorComponent;
 
 /// The Galera member that gets a new copy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,8 +136,8 @@ impl Procedure for Rebuild {
         Some(self.ordinal)
     }
 
-    fn asks(&self, _seen: &Snapshot) -> Vec<Ask> {
-        vec![Ask::Donors(self.ordinal)]
+    fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
+        vec![Inquiry::Donors(self.ordinal)]
     }
 
     fn learns(&mut self, act: &Action, _learned: &Learned, _aborting: bool) {
@@ -235,7 +235,7 @@ fn must_restart(seen: &Snapshot, rebuild: &Rebuild) -> bool {
 /// A transfer into the member that began after the mark.
 fn takes_copy(seen: &Snapshot, rebuild: &Rebuild) -> bool {
     let copying = disk(seen, rebuild.ordinal).and_then(|disk| disk.copying.as_ref());
-    rebuild.reset && copying.is_some_and(|copying| copying.side == Side::Joiner)
+    rebuild.reset && copying.is_some_and(|copying| copying.side == TransferSide::Joiner)
 }
 
 /// Whether the data has arrived after the operation began.
@@ -301,7 +301,7 @@ fn bootstrapped_apart(seen: &Snapshot, rebuild: &Rebuild) -> Refusal {
 }
 
 /// What the user should know before confirming.
-fn notes(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild, source: &Source) -> Vec<String> {
+fn notes(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild, source: &DonorComponent) -> Vec<String> {
     let name = seen.pod_name(rebuild.ordinal);
     let mut notes = vec![source.predicts(seen, &name)];
     if pod(seen, rebuild.ordinal).is_some() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::can_stop::{Leave, Load, Stop};
+use crate::decide::can_stop::{Leave, Load, StopScope};
 use crate::decide::exit::{Standing, database, standing};
 use crate::decide::operation::gates::{against, galera};
 use crate::decide::operation::plan::Refusal;
@@ -10,20 +10,20 @@ use crate::decide::recover::proof;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::start::TRANSFER_REFUSED;
 use crate::model::fact::Why;
-use crate::model::galera::{Component, Groups, Who, donors};
+use crate::model::galera::{Component, Groups, OtherMemberKind, donors};
 use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::start_failure::Cause;
 
 /// The component that continues without the member, and the possible donors in it.
-pub struct Source {
+pub struct DonorComponent {
     pub component: Component,
     /// The members that can be the donor: Synced, and not desynced by hand.
     pub able: BTreeSet<Ordinal>,
 }
 
-impl Source {
+impl DonorComponent {
     /// The members of the component other than the one that is rebuilt.
     pub fn others(&self, member: Ordinal) -> BTreeSet<Ordinal> {
         self.component.ordinals.iter().copied().filter(|ordinal| *ordinal != member).collect()
@@ -51,7 +51,7 @@ impl Source {
 ///
 /// # Errors
 /// The state of a running member is unknown: it may be in a component of its own.
-pub fn of(seen: &Snapshot, member: Ordinal) -> Result<Result<Source, Refusal>, Why> {
+pub fn of(seen: &Snapshot, member: Ordinal) -> Result<Result<DonorComponent, Refusal>, Why> {
     let unseen = seen.members.keys().filter(|ordinal| proof(seen, **ordinal).is_none()).find_map(|ordinal| {
         match standing(seen, *ordinal) {
             Standing::Unseen(why) => Some(match why {
@@ -95,7 +95,7 @@ pub fn of(seen: &Snapshot, member: Ordinal) -> Result<Result<Source, Refusal>, W
         let summary = format!("no other member can be the donor for {name}: none is Synced, or it is desynced by hand");
         return Ok(Err(refusal(seen, summary, told(seen, &groups))));
     }
-    Ok(Ok(Source { component: component.clone(), able }))
+    Ok(Ok(DonorComponent { component: component.clone(), able }))
 }
 
 /// Why no member can receive an SST now: the log of a donor says that it has just rejected the login of the SST account.
@@ -155,9 +155,9 @@ pub fn another_history(seen: &Snapshot) -> Refusal {
 /// Why the member cannot be stopped now. For one in the component, that is what `can-stop` says (safety D1). For one outside of it, only
 /// a transfer or a negotiation among the others is a reason. `load`: the limit for the others (safety D7), which counts only before the
 /// first step.
-pub fn spares(seen: &Snapshot, source: &Source, member: Ordinal, load: Load) -> Result<Option<Refusal>, Why> {
+pub fn spares(seen: &Snapshot, source: &DonorComponent, member: Ordinal, load: Load) -> Result<Option<Refusal>, Why> {
     let component = &source.component;
-    let counted = component.others.iter().any(|other| other.who == Who::Unresponsive(member));
+    let counted = component.others.iter().any(|other| other.who == OtherMemberKind::Unresponsive(member));
     let is_inside = component.ordinals.contains(&member) || counted;
     let mut reasons = if is_inside { inside(seen, member, load)? } else { outside(seen, source) };
     reasons.extend(held_back(seen, member));
@@ -170,7 +170,7 @@ pub fn spares(seen: &Snapshot, source: &Source, member: Ordinal, load: Load) -> 
 }
 
 fn inside(seen: &Snapshot, member: Ordinal, load: Load) -> Result<Vec<String>, Why> {
-    against(seen, &Stop { ordinals: BTreeSet::from([member]), nodes: false, load, leave: Leave::EitherWay })
+    against(seen, &StopScope { ordinals: BTreeSet::from([member]), nodes: false, load, leave: Leave::EitherWay })
 }
 
 /// Why Kubernetes would create no new pod for the member: with `OrderedReady`, it creates none above a pod that is not Ready (safety B1).
@@ -186,7 +186,7 @@ pub fn held_back(seen: &Snapshot, member: Ordinal) -> Option<String> {
         .then(|| format!("{below} is not Ready, and Kubernetes creates the pod {name} only after it (OrderedReady)"))
 }
 
-fn outside(seen: &Snapshot, source: &Source) -> Vec<String> {
+fn outside(seen: &Snapshot, source: &DonorComponent) -> Vec<String> {
     let mut reasons = Vec::new();
     let groups = Groups::of(seen);
     let joining = groups.joiners(seen);
@@ -200,7 +200,9 @@ fn outside(seen: &Snapshot, source: &Source) -> Vec<String> {
     reasons.extend(donors(seen).iter().map(|ordinal| format!("{} is the donor of another member", seen.pod_name(*ordinal))));
     reasons.extend(joining.iter().map(|ordinal| format!("{} is already receiving a state transfer", seen.pod_name(*ordinal))));
     let hangs = source.component.others.iter().find_map(|other| match other.who {
-        Who::Unresponsive(ordinal) | Who::Elsewhere(ordinal) if !joining.contains(&ordinal) => Some(ordinal),
+        OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::Elsewhere(ordinal) if !joining.contains(&ordinal) => {
+            Some(ordinal)
+        }
         _ => None,
     });
     reasons.extend(hangs.map(|ordinal| format!("the others still count {} as a member", seen.pod_name(ordinal))));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::can_stop::{Leave, Load, Stop};
+use crate::decide::can_stop::{Leave, Load, StopScope};
 use crate::decide::operation::action::{Action, Range};
 use crate::decide::operation::gates::{AGREE, JOIN, LEAVE, against, leaving, unobserved_change, wait};
 use crate::decide::operation::memo::Memo;
@@ -53,7 +53,7 @@ fn waits(seen: &Snapshot, scale: &Scale, begun: &[Begun], back: Option<&[(Range,
         Ok(()) if leaves => {
             let ordinals: BTreeSet<_> = now.ordinals().next_back().into_iter().collect();
             let leave = if now.replicas == 2 { Leave::Cleanly } else { Leave::EitherWay };
-            match against(seen, &Stop { ordinals, nodes: false, load: Load::Any, leave }) {
+            match against(seen, &StopScope { ordinals, nodes: false, load: Load::Any, leave }) {
                 Ok(reasons) if reasons.is_empty() => None,
                 Ok(reasons) => Some(wait(reasons.join("; "), AGREE)),
                 Err(why) => Some(wait(why.to_string(), AGREE)),

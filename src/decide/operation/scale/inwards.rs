@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::can_stop::{Leave, Load, Stop};
+use crate::decide::can_stop::{Leave, Load, StopScope};
 use crate::decide::operation::action::Range;
 use crate::decide::operation::gates::{AGREE, against, wait};
 use crate::decide::operation::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
 use crate::decide::rules::operations as rules;
-use crate::decide::volumes::logs::Logs;
+use crate::decide::volumes::logs::BinlogHistory;
 use crate::model::fact::Why;
 use crate::model::galera::Groups;
 use crate::model::names::Ordinal;
@@ -50,12 +50,12 @@ fn not_spared(seen: &Snapshot, scale: &Scale, now: Range, reasons: Vec<String>) 
 }
 
 /// Galera members are checked one after the other, replicas all together: the remaining servers must be sufficient.
-fn stop(scale: &Scale, now: Range, load: Load) -> Stop {
+fn stop(scale: &Scale, now: Range, load: Load) -> StopScope {
     let one = scale.history.is_some();
     let ordinals: BTreeSet<Ordinal> = leaving(scale, now).take(if one { 1 } else { usize::MAX }).collect();
     // One of two members is no majority: it stays Primary only after a graceful shutdown of the other one.
     let leave = if one && now.replicas == 2 { Leave::Cleanly } else { Leave::EitherWay };
-    Stop { ordinals, nodes: false, load, leave }
+    StopScope { ordinals, nodes: false, load, leave }
 }
 
 /// The refusal if the primary would be removed.
@@ -136,7 +136,7 @@ fn unreadable(seen: &Snapshot, scale: &Scale) -> Option<String> {
     if scale.history.is_some() {
         return None;
     }
-    match Logs::of(seen) {
+    match BinlogHistory::of(seen) {
         Ok(Ok(_)) => None,
         Ok(Err(why)) => Some(why),
         Err(why) => Some(why.to_string()),

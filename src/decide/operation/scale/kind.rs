@@ -5,7 +5,7 @@ use crate::decide::operation::operator;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::preflight::MOST_ORDINALS;
 use crate::decide::rules::operations as rules;
-use crate::model::operator::{Mode, OperatorView};
+use crate::model::operator::{ClusterMode, OperatorView};
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
@@ -77,14 +77,14 @@ pub fn not_scaled(seen: &Snapshot, topology: &Topology, replicas: u32) -> Refusa
 /// because its scale subresource skips the operator's checks (F4a). Replicas can be scaled one at a time: [`super::operated`].
 pub fn operated(seen: &Snapshot, now: Range, replicas: u32) -> Option<Refusal> {
     let view = operator::view(seen)?;
-    if view.spec.mode == Mode::Replication && replicas >= 2 {
+    if view.spec.mode == ClusterMode::Replication && replicas >= 2 {
         return None;
     }
     let name = &seen.target.name;
     let because = match view.spec.mode {
-        Mode::Galera => "mariadb-operator adds or removes all members at once, and then restarts the others".to_owned(),
-        Mode::Replication => "mariadb-operator requires at least two servers for replication".to_owned(),
-        Mode::Standalone => "the MariaDB object defines a single server without replication".to_owned(),
+        ClusterMode::Galera => "mariadb-operator adds or removes all members at once, and then restarts the others".to_owned(),
+        ClusterMode::Replication => "mariadb-operator requires at least two servers for replication".to_owned(),
+        ClusterMode::Standalone => "the MariaDB object defines a single server without replication".to_owned(),
     };
     let summary = format!("mariadb-operator scales {name} itself, and not one member at a time");
     let refusal = Refusal::new(&rules::OPERATOR_SCALES, summary).because([because]);
@@ -101,8 +101,8 @@ fn asked(view: &OperatorView, now: Range, replicas: u32) -> Option<(u32, bool)> 
         return None;
     }
     match view.spec.mode {
-        Mode::Galera => Some((replicas, replicas.is_multiple_of(2))),
-        Mode::Replication | Mode::Standalone => None,
+        ClusterMode::Galera => Some((replicas, replicas.is_multiple_of(2))),
+        ClusterMode::Replication | ClusterMode::Standalone => None,
     }
 }
 
@@ -111,7 +111,7 @@ fn obstacles(seen: &Snapshot, view: &OperatorView, now: Range, replicas: u32) ->
     if view.spec.suspended {
         obstacles.push("spec.suspend of the MariaDB object: true, so the operator does nothing now".to_owned());
     }
-    if replicas < 2 && view.spec.mode != Mode::Standalone {
+    if replicas < 2 && view.spec.mode != ClusterMode::Standalone {
         obstacles.push(format!("mariadb-operator refuses `replicas: {replicas}` for a cluster"));
     }
     if let Some(primary) = view.spec.primary_index.filter(|primary| primary.0 >= replicas && replicas > 0) {

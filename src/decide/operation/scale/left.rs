@@ -9,7 +9,7 @@ use crate::decide::operation::gates::{AGREE, wait};
 use crate::decide::operation::memo::Memo;
 use crate::decide::operation::plan::{Decision, Loss, Refusal, Step};
 use crate::decide::rules::volumes as rules;
-use crate::decide::volumes::logs::Logs;
+use crate::decide::volumes::logs::BinlogHistory;
 use crate::model::disk::Disk;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
@@ -23,7 +23,7 @@ use super::steps::names;
 
 /// What is to be done about them before the next replica starts.
 #[derive(Debug, Default)]
-pub struct Left {
+pub struct LeftoverHandling {
     pub steps: Vec<Step>,
     /// Replicas that continue with the data on their old volume.
     pub kept: BTreeSet<Ordinal>,
@@ -55,7 +55,7 @@ pub fn unchecked(seen: &Snapshot, now: Range, number: &ScaleRequest) -> Result<O
     if number.volumes != Volumes::Reuse || !there(seen, now, number.replicas)? {
         return Ok(None);
     }
-    let Err(why) = Logs::of(seen)? else { return Ok(None) };
+    let Err(why) = BinlogHistory::of(seen)? else { return Ok(None) };
     let name = &seen.target.name;
     let pods = names(seen, (now.end()..now.with(number.replicas).end()).map(Ordinal));
     let summary = format!("the volumes of {pods} cannot be checked, so no replica of {name} is started on them");
@@ -67,21 +67,21 @@ pub fn unchecked(seen: &Snapshot, now: Range, number: &ScaleRequest) -> Result<O
 }
 
 /// What is to be done about them now. `Err`: why nothing is done.
-pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<Result<Left, Decision>, Why> {
+pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<Result<LeftoverHandling, Decision>, Why> {
     let claims = lying(seen, scale, now)?;
     if let Some(claim) = claims.values().flatten().find(|claim| claim.deletion.is_some()) {
         return Ok(Err(wait(format!("PVC {} is being deleted", claim.name), AGREE)));
     }
     // On volumes below `reached`, a server of this operation has already run.
     let (kept, new): (BTreeSet<Ordinal>, BTreeSet<Ordinal>) = claims.keys().partition(|ordinal| ordinal.0 < scale.reached);
-    let mut left = Left { kept, ..Left::default() };
+    let mut left = LeftoverHandling { kept, ..LeftoverHandling::default() };
     if new.is_empty() {
         return Ok(Ok(left));
     }
     let pods = names(seen, new.iter().copied());
     let unread: Vec<Ordinal> = new.iter().copied().filter(|ordinal| !memo.recovery.files.contains_key(ordinal)).collect();
     if unread.is_empty() {
-        let logs = Logs::of(seen)?;
+        let logs = BinlogHistory::of(seen)?;
         let judged = new.iter().map(|ordinal| {
             let files = &memo.recovery.files[ordinal];
             (*ordinal, judge(&seen.pod_name(*ordinal), uid(seen, scale, *ordinal), files, &logs, scale.volumes))
@@ -145,7 +145,7 @@ fn uid<'a>(seen: &Snapshot, scale: &'a Scale, ordinal: Ordinal) -> &'a str {
 ///
 /// # Errors
 /// Why data may be lost.
-fn judge(pod: &str, uid: &str, files: &Disk, logs: &Result<Logs, String>, volumes: Volumes) -> Result<(), Objection> {
+fn judge(pod: &str, uid: &str, files: &Disk, logs: &Result<BinlogHistory, String>, volumes: Volumes) -> Result<(), Objection> {
     let reuse = volumes == Volumes::Reuse;
     // No loss can be accepted for a volume that is reused: what only this volume has would return with the replica.
     let objection = |why: String, what: &str| Objection { why, loss: (!reuse).then(|| Loss(format!("{pod}:{what}"))) };
@@ -192,20 +192,20 @@ fn left_alone(seen: &Snapshot, scale: &Scale, bad: &[(Ordinal, Objection)], loss
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::disk::{Process, StateFile};
+    use crate::model::disk::{ServerProcess, StateFile};
     use crate::model::testing::disk;
 
     #[test]
     fn only_data_that_every_server_has_is_deleted_or_reused_by_a_replica() {
         let at_rest = |logged: Option<&str>, follows: bool| {
             let mut files = disk(None);
-            (files.process, files.grastate, files.follows) = (Process::None, StateFile::Absent, follows);
+            (files.process, files.grastate, files.follows) = (ServerProcess::None, StateFile::Absent, follows);
             files.logged = logged.map(|state| ("binlog".to_owned(), state.parse().unwrap())).into_iter().collect();
             files
         };
         let empty = Disk { empty: true, ..at_rest(None, false) };
         let replicas = [("db-1".to_owned(), "0-1-110".parse().unwrap())].into();
-        let logs = Ok(Logs { primary: "0-1-120".parse().unwrap(), replicas, name: "binlog".to_owned() });
+        let logs = Ok(BinlogHistory { primary: "0-1-120".parse().unwrap(), replicas, name: "binlog".to_owned() });
         let cases = [
             (at_rest(Some("0-1-110"), true), "", ""),
             (at_rest(Some("0-1-110"), false), "no master.info", ""),

@@ -15,7 +15,7 @@ use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::left::{self, Left};
+use super::left::{self, LeftoverHandling};
 use super::memo::{Scale, ScaleRequest, Seeding, Volumes};
 use super::outwards;
 use super::steps::{around, not_now};
@@ -136,7 +136,7 @@ pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, seeding: &Seeding, now:
     if let Err(why) = in_step(seen, seeding) {
         return Ok(outwards::waits(seen, memo, now, why));
     }
-    let Left { mut steps, kept, losses, mut notes } = match left::next(seen, memo, scale, now)? {
+    let LeftoverHandling { mut steps, kept, losses, mut notes } = match left::next(seen, memo, scale, now)? {
         Ok(left) => left,
         Err(decision) => return Ok(decision),
     };

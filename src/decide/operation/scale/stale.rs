@@ -22,7 +22,7 @@ use crate::model::kubernetes::Claim;
 use crate::model::names::Ordinal;
 use crate::model::position::Position;
 use crate::model::snapshot::Snapshot;
-use crate::model::wsrep::Status;
+use crate::model::wsrep::WsrepStatus;
 
 use super::memo::{Scale, ScaleRequest, Volumes};
 use super::steps::names;
@@ -37,7 +37,7 @@ pub struct Lying {
 
 /// What a volume has, compared with the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Holds {
+pub enum VolumeComparison {
     /// No acknowledged data of its own, and why.
     Nothing(&'static str),
     /// The history of the cluster, up to this seqno. `missing_only`: its server can join by IST.
@@ -54,16 +54,16 @@ pub enum Holds {
 }
 
 /// The state of the members, with which a volume is compared.
-pub struct Group<'a> {
+pub struct MemberStates<'a> {
     pub history: Uuid,
     /// The highest seqno that a member has committed.
     pub at: u64,
-    pub donors: Vec<&'a Status>,
+    pub donors: Vec<&'a WsrepStatus>,
 }
 
-impl<'a> Group<'a> {
+impl<'a> MemberStates<'a> {
     fn of(seen: &'a Snapshot, history: Uuid, now: Range) -> Result<Self, Why> {
-        let donors: Vec<&Status> =
+        let donors: Vec<&WsrepStatus> =
             now.ordinals().filter_map(|ordinal| galera(seen, ordinal)).map(|galera| &galera.status).collect();
         let at = donors.iter().filter_map(|donor| donor.last_committed).max();
         let at = at.ok_or_else(|| Why::Failed("no member reports its last committed seqno".to_owned()))?;
@@ -73,29 +73,29 @@ impl<'a> Group<'a> {
 
 /// Judges one data directory. `apart`: the ordinal whose server [was alone](Disk::was_alone), this one or another one with the same
 /// history.
-pub fn judge(candidate: &Candidate, apart: Option<Ordinal>, group: &Group<'_>) -> Holds {
+pub fn judge(candidate: &Candidate, apart: Option<Ordinal>, group: &MemberStates<'_>) -> VolumeComparison {
     let bars: &[Bar] = if let Trust::Never(bars) = &candidate.trust { bars } else { &[] };
     if let Trust::Unread(why) = &candidate.trust {
-        return Holds::Untold(why.to_string());
+        return VolumeComparison::Untold(why.to_string());
     }
     if !candidate.counts() {
         let half = bars.iter().any(|bar| matches!(bar, Bar::HalfCopy(_) | Bar::EmptyGrastate));
-        return Holds::Nothing(if half { "an incomplete SST" } else { "no database" });
+        return VolumeComparison::Nothing(if half { "an incomplete SST" } else { "no database" });
     }
     let at = candidate.at();
     if let Some(uuid) = candidate.histories.iter().find(|uuid| **uuid != group.history) {
-        return Holds::Foreign { uuid: *uuid, seqno: at.filter(|at| at.uuid == *uuid).map(|at| at.seqno) };
+        return VolumeComparison::Foreign { uuid: *uuid, seqno: at.filter(|at| at.uuid == *uuid).map(|at| at.seqno) };
     }
     match (&candidate.position, at, apart) {
-        (_, Some(at), _) if at.seqno > group.at => Holds::Ahead { seqno: at.seqno, group: group.at },
-        (_, Some(at), Some(from)) => Holds::Apart { uuid: at.uuid, seqno: at.seqno, from },
+        (_, Some(at), _) if at.seqno > group.at => VolumeComparison::Ahead { seqno: at.seqno, group: group.at },
+        (_, Some(at), Some(from)) => VolumeComparison::Apart { uuid: at.uuid, seqno: at.seqno, from },
         (_, Some(at), None) => {
             let position = Position { uuid: at.uuid, seqno: Some(at.seqno), gtid: None };
             let reached = group.donors.iter().any(|donor| ist_possible(&position, donor) == Some(true));
-            Holds::Known { seqno: at.seqno, missing_only: reached && bars.is_empty() }
+            VolumeComparison::Known { seqno: at.seqno, missing_only: reached && bars.is_empty() }
         }
-        (ReportedPosition::Unknown(why), None, _) => Holds::Untold(why.clone()),
-        (_, None, _) => Holds::Untold("its database was never part of a Galera cluster".to_owned()),
+        (ReportedPosition::Unknown(why), None, _) => VolumeComparison::Untold(why.clone()),
+        (_, None, _) => VolumeComparison::Untold("its database was never part of a Galera cluster".to_owned()),
     }
 }
 
@@ -191,7 +191,7 @@ pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<R
         let losses = scale.accepts().map(|words| Loss(words.to_owned())).collect();
         return Ok(Ok(Lying { steps, losses, notes: vec![unread(seen, scale, &claims)] }));
     }
-    let group = Group::of(seen, history, now)?;
+    let group = MemberStates::of(seen, history, now)?;
     let files = of_claims(memo, &claims);
     let election = elect_at_rest(seen, &files, &memo.recovery.positions);
     let alone = |ordinal: &Ordinal| {
@@ -203,7 +203,7 @@ pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<R
         let apart = if alone(ordinal) { Some(*ordinal) } else { another };
         (*ordinal, judge(candidate, apart, &group))
     };
-    let held: BTreeMap<Ordinal, Holds> = election.candidates.iter().map(judged).collect();
+    let held: BTreeMap<Ordinal, VolumeComparison> = election.candidates.iter().map(judged).collect();
     let losses: Vec<Loss> = held.iter().filter_map(|(ordinal, holds)| loss(seen, *ordinal, holds)).collect();
     if let Some(refusal) = ahead(seen, &held, history).or_else(|| foreign(seen, scale, &held, &losses)) {
         return Ok(Err(Decision::Refuse(refusal)));
@@ -245,25 +245,25 @@ pub(super) fn delete(claim: &Claim) -> Step {
 }
 
 /// The data that the others may lack, in the words that accept its loss.
-fn loss(seen: &Snapshot, ordinal: Ordinal, holds: &Holds) -> Option<Loss> {
+fn loss(seen: &Snapshot, ordinal: Ordinal, holds: &VolumeComparison) -> Option<Loss> {
     let name = seen.pod_name(ordinal);
     match holds {
-        Holds::Foreign { uuid, seqno } => {
+        VolumeComparison::Foreign { uuid, seqno } => {
             let seqno = seqno.map_or_else(|| "unknown".to_owned(), |seqno| seqno.to_string());
             Some(Loss(format!("{name}:{uuid}:{seqno}")))
         }
-        Holds::Apart { uuid, seqno, .. } => Some(Loss(format!("{name}:{uuid}:{seqno}"))),
-        Holds::Untold(_) => Some(Loss(format!("{name}:unknown:unknown"))),
-        Holds::Nothing(_) | Holds::Known { .. } | Holds::Ahead { .. } => None,
+        VolumeComparison::Apart { uuid, seqno, .. } => Some(Loss(format!("{name}:{uuid}:{seqno}"))),
+        VolumeComparison::Untold(_) => Some(Loss(format!("{name}:unknown:unknown"))),
+        VolumeComparison::Nothing(_) | VolumeComparison::Known { .. } | VolumeComparison::Ahead { .. } => None,
     }
 }
 
 /// The refusal for rows of the cluster's own history that no member has: no flag accepts their loss.
-fn ahead(seen: &Snapshot, held: &BTreeMap<Ordinal, Holds>, history: Uuid) -> Option<Refusal> {
+fn ahead(seen: &Snapshot, held: &BTreeMap<Ordinal, VolumeComparison>, history: Uuid) -> Option<Refusal> {
     let because: Vec<String> = held
         .iter()
         .filter_map(|(ordinal, holds)| match holds {
-            Holds::Ahead { seqno, group } => Some(format!(
+            VolumeComparison::Ahead { seqno, group } => Some(format!(
                 "write sets {} to {seqno} of {history}: only on the volume of {}",
                 group + 1,
                 seen.pod_name(*ordinal)
@@ -271,7 +271,10 @@ fn ahead(seen: &Snapshot, held: &BTreeMap<Ordinal, Holds>, history: Uuid) -> Opt
             _ => None,
         })
         .collect();
-    let pods = names(seen, held.iter().filter(|(_, holds)| matches!(holds, Holds::Ahead { .. })).map(|(ordinal, _)| *ordinal));
+    let pods = names(
+        seen,
+        held.iter().filter(|(_, holds)| matches!(holds, VolumeComparison::Ahead { .. })).map(|(ordinal, _)| *ordinal),
+    );
     (!because.is_empty()).then(|| {
         let name = &seen.target.name;
         let summary = format!("the volume of {pods} is ahead of {name}: it has rows that no member has");
@@ -281,22 +284,24 @@ fn ahead(seen: &Snapshot, held: &BTreeMap<Ordinal, Holds>, history: Uuid) -> Opt
 
 /// The refusal for data that an SST or the deletion would erase for good, or that a server would keep beside other rows of the cluster
 /// (IST).
-fn foreign(seen: &Snapshot, scale: &Scale, held: &BTreeMap<Ordinal, Holds>, losses: &[Loss]) -> Option<Refusal> {
+fn foreign(seen: &Snapshot, scale: &Scale, held: &BTreeMap<Ordinal, VolumeComparison>, losses: &[Loss]) -> Option<Refusal> {
     let known: BTreeSet<&str> = scale.accepts().collect();
     if losses.is_empty() || scale.volumes == Volumes::Prune && losses.iter().all(|loss| known.contains(loss.0.as_str())) {
         return None;
     }
-    let is_loss = |holds: &&Holds| matches!(holds, Holds::Foreign { .. } | Holds::Apart { .. } | Holds::Untold(_));
+    let is_loss = |holds: &&VolumeComparison| {
+        matches!(holds, VolumeComparison::Foreign { .. } | VolumeComparison::Apart { .. } | VolumeComparison::Untold(_))
+    };
     let because = held.iter().filter(|(_, holds)| is_loss(holds)).map(|(ordinal, holds)| {
         let pod = seen.pod_name(*ordinal);
         match holds {
-            Holds::Untold(why) => format!("the contents of the volume of {pod} are unknown: {why}"),
-            Holds::Apart { uuid, seqno, from } if from != ordinal => format!(
+            VolumeComparison::Untold(why) => format!("the contents of the volume of {pod} are unknown: {why}"),
+            VolumeComparison::Apart { uuid, seqno, from } if from != ordinal => format!(
                 "the server on the volume of {} was alone in a primary component when it ended, and that of {pod}, at {uuid}:{seqno}, may \
                  have been with it before: the same positions may have other rows",
                 seen.pod_name(*from)
             ),
-            Holds::Apart { uuid, seqno, .. } => format!(
+            VolumeComparison::Apart { uuid, seqno, .. } => format!(
                 "the server on the volume of {pod} was alone in a primary component when it ended, at {uuid}:{seqno}, and the others \
                  continued without it: the same positions may have other rows"
             ),
@@ -336,17 +341,18 @@ fn unread(seen: &Snapshot, scale: &Scale, claims: &BTreeMap<Ordinal, Vec<&Claim>
     format!("The volumes of {pods} are read first, and {then}.")
 }
 
-fn told(pod: &str, holds: &Holds, volumes: Volumes) -> String {
+fn told(pod: &str, holds: &VolumeComparison, volumes: Volumes) -> String {
     let what = match holds {
-        Holds::Nothing(what) => (*what).to_owned(),
-        Holds::Known { seqno, .. } => format!("the same history up to {seqno}, and nothing that the others lack"),
-        Holds::Ahead { .. } | Holds::Apart { .. } | Holds::Foreign { .. } | Holds::Untold(_) => {
-            "data whose loss was accepted".to_owned()
-        }
+        VolumeComparison::Nothing(what) => (*what).to_owned(),
+        VolumeComparison::Known { seqno, .. } => format!("the same history up to {seqno}, and nothing that the others lack"),
+        VolumeComparison::Ahead { .. }
+        | VolumeComparison::Apart { .. }
+        | VolumeComparison::Foreign { .. }
+        | VolumeComparison::Untold(_) => "data whose loss was accepted".to_owned(),
     };
     match (volumes, holds) {
         (Volumes::Prune, _) => format!("The volume of {pod} has {what}."),
-        (_, Holds::Known { missing_only: true, .. }) => {
+        (_, VolumeComparison::Known { missing_only: true, .. }) => {
             format!("The volume of {pod} has {what}: {pod} joins by IST, as long as a donor has the missing write sets.")
         }
         _ => format!("The volume of {pod} has {what}: {pod} receives an SST, which replaces it."),

@@ -3,7 +3,7 @@
 use crate::decide::operation::action::Handover;
 use crate::decide::operation::formation::{lag, server};
 use crate::decide::operation::goal::Goal;
-use crate::decide::operation::handover::{Obstacle, away, incomplete, remedies, written_alone};
+use crate::decide::operation::handover::{PromotionObstacle, away, incomplete, remedies, written_alone};
 use crate::decide::operation::operator::view;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::rules::primary::CANNOT_LEAD;
@@ -18,7 +18,7 @@ use super::{Promotion, cannot};
 /// # Errors
 /// A fact that is needed is not known. Inside of it: why none can.
 pub fn choose(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>, asked: &Promotion) -> Result<Result<Ordinal, Refusal>, Why> {
-    let judge = |to: Ordinal| -> Result<Option<Obstacle>, Why> { obstacle(seen, from, to, asked.external) };
+    let judge = |to: Ordinal| -> Result<Option<PromotionObstacle>, Why> { obstacle(seen, from, to, asked.external) };
     if let Some(to) = to {
         return Ok(judge(to)?.map_or(Ok(to), |obstacle| Err(cannot(seen, Goal::Switchover, (from, to), &obstacle))));
     }
@@ -26,7 +26,7 @@ pub fn choose(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>, asked: &Promo
     for ordinal in replicas(seen, from) {
         match judge(ordinal)? {
             None => return Ok(Ok(ordinal)),
-            Some(obstacle @ Obstacle::Candidate(_)) => against.push(obstacle.because().to_owned()),
+            Some(obstacle @ PromotionObstacle::Candidate(_)) => against.push(obstacle.because().to_owned()),
             // It is the same for every other one.
             Some(obstacle) => return Ok(Err(cannot(seen, Goal::Switchover, (from, ordinal), &obstacle))),
         }
@@ -39,7 +39,7 @@ pub fn choose(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>, asked: &Promo
 ///
 /// # Errors
 /// As [`Handover::of`].
-pub fn planned(seen: &Snapshot, from: Ordinal, to: Ordinal, external: bool) -> Result<Result<Handover, Obstacle>, Why> {
+pub fn planned(seen: &Snapshot, from: Ordinal, to: Ordinal, external: bool) -> Result<Result<Handover, PromotionObstacle>, Why> {
     let away = away(seen, from, Some(to));
     if external { Ok(Handover::without_services(seen, from, to, away)) } else { Handover::of(seen, from, to, away) }
 }
@@ -55,7 +55,7 @@ pub fn replicas(seen: &Snapshot, primary: Ordinal) -> Vec<Ordinal> {
 ///
 /// # Errors
 /// A fact that is needed is not known.
-pub fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, external: bool) -> Result<Option<Obstacle>, Why> {
+pub fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, external: bool) -> Result<Option<PromotionObstacle>, Why> {
     if view(seen).is_none() {
         return Ok(planned(seen, from, to, external)?.err());
     }
@@ -65,5 +65,5 @@ pub fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, external: bool) -> 
             written_alone(new, old).map(|errant| format!("has transactions that {} lacks ({errant})", seen.pod_name(from)));
         incomplete(new).or(errant)
     });
-    Ok(why.map(|why| Obstacle::Candidate(format!("{} {why}", seen.pod_name(to)))))
+    Ok(why.map(|why| PromotionObstacle::Candidate(format!("{} {why}", seen.pod_name(to)))))
 }

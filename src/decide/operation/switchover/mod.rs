@@ -35,7 +35,7 @@ use super::learned::Learned;
 use super::memo::Memo;
 use super::operator::view;
 use super::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
-use super::procedure::{Ask, Procedure};
+use super::procedure::{Inquiry, Procedure};
 use refusals::{cannot, elsewhere, no_role};
 
 /// What is asked for.
@@ -70,7 +70,7 @@ impl Promotion {
 pub struct Switchover {
     pub from: Ordinal,
     pub to: Ordinal,
-    pub way: Way,
+    pub way: SwitchoverMethod,
     /// The switchover between the servers of a plain StatefulSet, once it has begun.
     #[serde(default)]
     pub handover: Option<Handover>,
@@ -85,7 +85,7 @@ pub struct Switchover {
     pub unwritable_ms: Option<u64>,
     /// Of a failover.
     #[serde(default)]
-    pub failed: Option<Failed>,
+    pub failed: Option<FailedPrimary>,
     /// When the promotion was begun.
     #[serde(default)]
     pub promoted: Option<Timestamp>,
@@ -106,7 +106,7 @@ pub struct Drain {
 /// The old primary, which did not respond.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Failed {
+pub struct FailedPrimary {
     /// uid of its pod; `None`: there was no pod.
     pub pod: Option<String>,
     /// The node of that pod.
@@ -132,7 +132,7 @@ pub struct Failed {
 /// What is changed, and by whom.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub enum Way {
+pub enum SwitchoverMethod {
     /// The servers of a plain StatefulSet are changed. `external`: the user moves the clients.
     Servers { external: bool },
     /// Only these Services of a Galera cluster are changed.
@@ -170,9 +170,10 @@ pub(super) fn begin(asked: &Promotion, seen: &Snapshot) -> Result<Beginning<Swit
     }
     let switchover = if view(seen).is_some() {
         let chosen = candidates::choose(seen, from, to, asked)?;
-        operated::is_ready(seen).and(chosen).map(|to| Switchover::new(from, to, Way::Operator {}))
+        operated::is_ready(seen).and(chosen).map(|to| Switchover::new(from, to, SwitchoverMethod::Operator {}))
     } else if is_plain {
-        candidates::choose(seen, from, to, asked)?.map(|to| Switchover::new(from, to, Way::Servers { external: asked.external }))
+        candidates::choose(seen, from, to, asked)?
+            .map(|to| Switchover::new(from, to, SwitchoverMethod::Servers { external: asked.external }))
     } else {
         writer::begin(seen, from, to)
     };
@@ -225,7 +226,7 @@ fn primary(seen: &Snapshot, named: Option<Ordinal>) -> Result<Result<Ordinal, Re
 }
 
 impl Switchover {
-    const fn new(from: Ordinal, to: Ordinal, way: Way) -> Self {
+    const fn new(from: Ordinal, to: Ordinal, way: SwitchoverMethod) -> Self {
         Self {
             from,
             to,
@@ -310,18 +311,18 @@ impl Procedure for Switchover {
     }
 
     fn settled(&self, seen: &Snapshot, _memo: &Memo, _begun: &[Begun]) -> Option<Step> {
-        operated::called_off(seen, self).filter(|_| matches!(self.way, Way::Operator { .. }))
+        operated::called_off(seen, self).filter(|_| matches!(self.way, SwitchoverMethod::Operator { .. }))
     }
 
     fn handover(&self) -> Option<&Handover> {
         self.handover.as_ref()
     }
 
-    fn asks(&self, seen: &Snapshot) -> Vec<Ask> {
+    fn asks(&self, seen: &Snapshot) -> Vec<Inquiry> {
         let elsewhere = self.failed.is_some() && !failover::has_started(seen, self.from);
-        let elsewhere = elsewhere.then_some(Ask::Nodes(self.from));
-        let promotes = self.way != Way::Strays && Topology::of(seen) != Topology::Galera;
-        elsewhere.into_iter().chain(promotes.then_some(Ask::Activity { from: self.from, to: self.to })).collect()
+        let elsewhere = elsewhere.then_some(Inquiry::Nodes(self.from));
+        let promotes = self.way != SwitchoverMethod::Strays && Topology::of(seen) != Topology::Galera;
+        elsewhere.into_iter().chain(promotes.then_some(Inquiry::Activity { from: self.from, to: self.to })).collect()
     }
 
     fn remarks(&self, seen: &Snapshot) -> Vec<String> {
@@ -363,7 +364,7 @@ impl Procedure for Switchover {
 
     /// What another client has told mariadb-operator.
     fn adopts(&mut self, seen: &Snapshot, _begun: &[Begun]) -> bool {
-        if matches!(self.way, Way::Operator { .. }) {
+        if matches!(self.way, SwitchoverMethod::Operator { .. }) {
             self.moved = view(seen).is_some_and(|view| view.spec.primary_index == Some(self.to));
         }
         false
@@ -372,10 +373,10 @@ impl Procedure for Switchover {
 
 fn decide(seen: &Snapshot, switchover: &Switchover) -> Result<Decision, Why> {
     let external = match switchover.way {
-        Way::Servers { external } => external,
-        Way::Services { .. } => return Ok(writer::decide(seen, switchover)),
-        Way::Operator { .. } => return Ok(operated::decide(seen, switchover)),
-        Way::Strays => return Ok(strays::decide(seen, switchover.to)),
+        SwitchoverMethod::Servers { external } => external,
+        SwitchoverMethod::Services { .. } => return Ok(writer::decide(seen, switchover)),
+        SwitchoverMethod::Operator { .. } => return Ok(operated::decide(seen, switchover)),
+        SwitchoverMethod::Strays => return Ok(strays::decide(seen, switchover.to)),
     };
     if switchover.moved {
         let whole = switchover.formation(seen).and_then(|formation| formation.whole(seen, &switchover.away));
@@ -405,11 +406,11 @@ fn decide(seen: &Snapshot, switchover: &Switchover) -> Result<Decision, Why> {
 /// The old server becomes the primary again, unless the new one may have accepted writes already.
 fn back(seen: &Snapshot, switchover: &Switchover, begun: &[Begun]) -> Decision {
     match &switchover.way {
-        Way::Services { .. } => return writer::back(seen, switchover),
-        Way::Operator { .. } => return operated::back(seen, switchover),
+        SwitchoverMethod::Services { .. } => return writer::back(seen, switchover),
+        SwitchoverMethod::Operator { .. } => return operated::back(seen, switchover),
         // Replicating from the primary is what these servers need, so it is not reverted.
-        Way::Strays => return Decision::Done,
-        Way::Servers { .. } => {}
+        SwitchoverMethod::Strays => return Decision::Done,
+        SwitchoverMethod::Servers { .. } => {}
     }
     let Some(handover) = &switchover.handover else { return Decision::Done };
     match handover.taken_back(seen, begun) {

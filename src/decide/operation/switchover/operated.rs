@@ -13,7 +13,7 @@ use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
 use crate::decide::operation::scale::{denied, under_way};
 use crate::decide::rules::primary::OPERATOR_STAYS;
 use crate::model::names::Ordinal;
-use crate::model::operator::{Mode, OperatorView};
+use crate::model::operator::{ClusterMode, OperatorView};
 use crate::model::snapshot::Snapshot;
 
 use super::{Switchover, elsewhere};
@@ -44,8 +44,8 @@ pub fn is_ready(seen: &Snapshot) -> Result<(), Refusal> {
         return Err(refusal(summary).kubectl(&format!("describe maxscale {max_scale}")));
     }
     let busy = match view.spec.mode {
-        Mode::Replication => under_way(seen, view),
-        Mode::Galera | Mode::Standalone => denied(view, &QUIET_OF_GALERA).collect(),
+        ClusterMode::Replication => under_way(seen, view),
+        ClusterMode::Galera | ClusterMode::Standalone => denied(view, &QUIET_OF_GALERA).collect(),
     };
     if !busy.is_empty() {
         let summary = format!("mariadb-operator is changing {name}: it would not move the primary now, or stop in the middle");
@@ -63,7 +63,8 @@ pub fn decide(seen: &Snapshot, switchover: &Switchover) -> Decision {
     if !switchover.moved {
         let say =
             format!("let mariadb-operator make {to} the primary instead of {from}, and wait until all others replicate from it");
-        let say = if view.spec.mode == Mode::Galera { format!("let mariadb-operator point its Services to {to}") } else { say };
+        let say =
+            if view.spec.mode == ClusterMode::Galera { format!("let mariadb-operator point its Services to {to}") } else { say };
         let steps = vec![Step::new(format!("make {to} the primary"), say, Action::MovePrimary { to: switchover.to })];
         return Decision::Go(Plan { steps, notes: notes(seen, view, switchover), ..Plan::default() });
     }

@@ -2,7 +2,7 @@
 
 use crate::decide::operation::formation::server;
 use crate::decide::operation::goal::Goal;
-use crate::decide::operation::handover::{Obstacle, remedies};
+use crate::decide::operation::handover::{PromotionObstacle, remedies};
 use crate::decide::operation::operator::view;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::writable::starts_writable;
@@ -13,21 +13,21 @@ use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
 /// Why this server cannot become the primary.
-pub fn cannot(seen: &Snapshot, goal: Goal, (from, to): (Ordinal, Ordinal), obstacle: &Obstacle) -> Refusal {
+pub fn cannot(seen: &Snapshot, goal: Goal, (from, to): (Ordinal, Ordinal), obstacle: &PromotionObstacle) -> Refusal {
     let (old, new, name) = (seen.pod_name(from), seen.pod_name(to), &seen.target.name);
     let because = [obstacle.because().to_owned()];
     match obstacle {
-        Obstacle::Clients(_) => {
+        PromotionObstacle::Clients(_) => {
             let summary = format!("clients of {old} would not reach {new}");
             Refusal::new(&rules::CLIENTS_STAY, summary)
                 .because(because)
                 .plugin(&format!("{} {name} --to {new} --routing external", goal.verb()))
         }
-        Obstacle::StartsWritable(_) => {
+        PromotionObstacle::StartsWritable(_) => {
             let summary = format!("{old} would be a replica, and would accept writes after its next restart");
             Refusal::new(&OPENS_ITSELF, summary).because(because)
         }
-        Obstacle::Candidate(_) | Obstacle::Others(_) => {
+        PromotionObstacle::Candidate(_) | PromotionObstacle::Others(_) => {
             Refusal::new(&rules::CANNOT_LEAD, format!("{new} cannot become the primary"))
                 .because(because)
                 .because(settings(seen, from, to))

@@ -1,7 +1,7 @@
 //! What the user sees of each server before another one becomes the primary.
 
 use crate::decide::operation::formation::server;
-use crate::decide::operation::handover::{Obstacle, cannot_lead};
+use crate::decide::operation::handover::{PromotionObstacle, cannot_lead};
 use crate::decide::operation::plan::{Refusal, Scorecard};
 use crate::decide::rules::primary::PRIMARY_BUSY;
 use crate::model::activity::Activity;
@@ -56,7 +56,7 @@ fn unfit(seen: &Snapshot, from: Ordinal, ordinal: Ordinal, is_planned: bool) -> 
     if !is_planned {
         return cannot_lead(seen, ordinal, from);
     }
-    let Ok(Some(Obstacle::Candidate(why))) = obstacle(seen, from, ordinal, true) else { return None };
+    let Ok(Some(PromotionObstacle::Candidate(why))) = obstacle(seen, from, ordinal, true) else { return None };
     Some(why)
 }
 

@@ -13,7 +13,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::source::{Source, source_of};
 
-use super::{Switchover, Way};
+use super::{Switchover, SwitchoverMethod};
 
 struct Stray {
     ordinal: Ordinal,
@@ -58,7 +58,7 @@ pub fn begin(seen: &Snapshot, primary: Ordinal) -> Result<Beginning<Switchover>,
         let refusal = Refusal::new(&STRAYED, format!("{} cannot replicate from {pod}", pods.join(" and "))).because(because);
         return Ok(Beginning::Refuse(pods.iter().fold(refusal, |refusal, pod| refusal.plugin(&format!("rebuild {pod}")))));
     }
-    Ok(Beginning::of(seen, Switchover::new(first.ordinal, primary, Way::Strays)))
+    Ok(Beginning::of(seen, Switchover::new(first.ordinal, primary, SwitchoverMethod::Strays)))
 }
 
 pub fn decide(seen: &Snapshot, primary: Ordinal) -> Decision {

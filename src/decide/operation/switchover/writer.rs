@@ -14,7 +14,7 @@ use crate::model::kubernetes::POD_NAME;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::{Switchover, Way};
+use super::{Switchover, SwitchoverMethod};
 
 /// The member to which a Service sends the writes.
 ///
@@ -44,7 +44,7 @@ pub fn begin(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> Result<Swit
     let summary = format!("{} has no other member", seen.target.name);
     let to = to.or_else(|| others().next()).ok_or_else(|| Refusal::new(&CANNOT_LEAD, summary))?;
     let names = services(seen).unwrap_or_default().remove(&from).unwrap_or_default();
-    Ok(Switchover::new(from, to, Way::Services { names }))
+    Ok(Switchover::new(from, to, SwitchoverMethod::Services { names }))
 }
 
 pub fn decide(seen: &Snapshot, switchover: &Switchover) -> Decision {
@@ -64,7 +64,7 @@ pub fn back(seen: &Snapshot, switchover: &Switchover) -> Decision {
 }
 
 fn moved(seen: &Snapshot, switchover: &Switchover, from: Ordinal, to: Ordinal) -> Decision {
-    let Way::Services { names } = &switchover.way else { return Decision::Done };
+    let SwitchoverMethod::Services { names } = &switchover.way else { return Decision::Done };
     let now = match services(seen) {
         Err(why) => return wait(format!("the Services could not be read: {why}"), AGREE),
         Ok(now) => now,

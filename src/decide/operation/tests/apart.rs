@@ -12,7 +12,7 @@ use crate::decide::operation::memo::{Memo, Recovery};
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::stopped::BootstrapNode;
 use crate::decide::operation::task::Task;
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::Fact;
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
@@ -32,7 +32,7 @@ fn outage(seqnos: [u64; 3], alone: usize) -> (Snapshot, Memo) {
         let safe_to_bootstrap = Some(ordinal as usize == alone);
         let state = Grastate { version: None, uuid: HISTORY, seqno: Some(seqno), safe_to_bootstrap };
         let files =
-            Disk { grastate: StateFile::Parsed(state), gvwstate: StateFile::Absent, process: Process::None, ..disk(None) };
+            Disk { grastate: StateFile::Parsed(state), gvwstate: StateFile::Absent, process: ServerProcess::None, ..disk(None) };
         (Ordinal(ordinal), files)
     });
     memo.recovery.files = files.collect::<BTreeMap<_, _>>();

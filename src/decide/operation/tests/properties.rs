@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::decide::helper::Trial;
+use crate::decide::helper::TrialResult;
 use crate::decide::operation::abort::undo;
 use crate::decide::operation::action::{Action, Range};
 use crate::decide::operation::beginning::Beginning;
@@ -72,7 +72,7 @@ fn carry_out(small: &mut Small, operation: &mut Operation, ticks: &[usize], cut:
         }
         operation.memo.closed.extend(learned);
         if matches!(step.act, Action::TryStart { .. }) {
-            operation.memo.trial = Some(Trial::Reached);
+            operation.memo.trial = Some(TrialResult::Reached);
         }
         operation.memo.recorded |= matches!(step.act, Action::Record { .. } | Action::Forget);
         assert!(before.len() > 1 || !matches!(step.act, Action::EndBootstrap { .. }), "the only member is stopped");

@@ -2,7 +2,7 @@
 
 use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::testing::New;
-use crate::model::disk::Process;
+use crate::model::disk::ServerProcess;
 use crate::model::testing::{files_of, galera_of, single, split_brain};
 
 use super::*;
@@ -10,7 +10,7 @@ use super::*;
 /// What `restart --pod` begins with for a pod whose server has died.
 fn restarted(mut seen: Snapshot, ordinal: u32) -> Result<New, Result<Refusal, String>> {
     let files = files_of(&mut seen, ordinal);
-    (files.process, files.died) = (Process::None, true);
+    (files.process, files.died) = (ServerProcess::None, true);
     let why = Why::NotRunning("no mariadbd process runs in the container".to_owned());
     seen.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
     let beginning = begun(&Intent::Restart(Some(Ordinal(ordinal))), &seen);

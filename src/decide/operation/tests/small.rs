@@ -13,7 +13,7 @@ use crate::model::names::Ordinal;
 use crate::model::server::Galera;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::testing::{galera_of, galera_server, healthy_galera, noon, pod, snapshot, view_member};
-use crate::model::wsrep::Status;
+use crate::model::wsrep::WsrepStatus;
 
 /// The content of the API server and of the volumes. Equal values are the same spec and the same bytes.
 #[derive(Clone, Debug, PartialEq)]
@@ -160,7 +160,7 @@ impl Small {
         set.deletes_claims_when_scaled = self.kept.deletes;
         let members = self.members();
         let conf_id = Some(self.seqno);
-        let statuses: BTreeMap<Ordinal, Status> = members.iter().map(|ordinal| (*ordinal, of(*ordinal, conf_id))).collect();
+        let statuses: BTreeMap<Ordinal, WsrepStatus> = members.iter().map(|ordinal| (*ordinal, of(*ordinal, conf_id))).collect();
         let view: Vec<_> = statuses.iter().filter_map(|(ordinal, status)| view_member(ordinal.0, status)).collect();
         for (ordinal, status) in &statuses {
             let own: &mut Galera = galera_of(&mut seen, ordinal.0);
@@ -192,11 +192,11 @@ impl Small {
     }
 }
 
-fn status() -> Status {
+fn status() -> WsrepStatus {
     galera_of(&mut healthy_galera(), 0).status.clone()
 }
 
-fn of(ordinal: Ordinal, conf_id: Option<u64>) -> Status {
+fn of(ordinal: Ordinal, conf_id: Option<u64>) -> WsrepStatus {
     let gcomm_uuid = Some(Uuid::from_u128(0x100 + u128::from(ordinal.0)));
-    Status { gcomm_uuid, conf_id, cluster_state_uuid: history(), local_state_uuid: history(), ..status() }
+    WsrepStatus { gcomm_uuid, conf_id, cluster_state_uuid: history(), local_state_uuid: history(), ..status() }
 }

@@ -1,7 +1,7 @@
 //! Which operations a StatefulSet allows, depending on where its data is stored.
 
 use crate::decide::operation::plan::Refusal;
-use crate::model::folders::Contents;
+use crate::model::folders::FolderContents;
 use crate::model::kubernetes::VolumeSource;
 use crate::model::testing::{server_of, single};
 
@@ -19,7 +19,7 @@ fn no_pod_is_ended_that_takes_its_data_along() {
         ("emptyDir", |seen| seen.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir),
         ("no volume", |seen| seen.objects.stateful_set.layout.mounts.clear()),
         ("redo log", |seen| {
-            let folders = [(Contents::Data, "/var/lib/mysql/"), (Contents::RedoLog, "/redo")];
+            let folders = [(FolderContents::Data, "/var/lib/mysql/"), (FolderContents::RedoLog, "/redo")];
             server_of(seen, 0).folders = folders.map(|(contents, path)| (contents, path.to_owned())).into();
         }),
     ];

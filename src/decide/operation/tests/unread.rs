@@ -11,7 +11,7 @@ use crate::decide::operation::memo::{Choice, Memo, Recovery};
 use crate::decide::operation::plan::{Decision, Loss, Plan, Refusal};
 use crate::decide::operation::stopped::BootstrapNode;
 use crate::decide::operation::task::Task;
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
@@ -30,7 +30,7 @@ fn outage(choice: Option<(u32, Option<&str>)>) -> (Snapshot, Memo) {
     let disk = || -> Disk {
         let Fact::Known(mut disk) = healthy_galera().members[&Ordinal(0)].files.clone() else { panic!("files") };
         let state = Grastate { version: None, uuid: HISTORY, seqno: None, safe_to_bootstrap: Some(false) };
-        (disk.grastate, disk.process) = (StateFile::Parsed(state), Process::None);
+        (disk.grastate, disk.process) = (StateFile::Parsed(state), ServerProcess::None);
         disk
     };
     let choice = choice

@@ -32,11 +32,11 @@ use super::learned::{Learned, Tried};
 use super::memo::Memo;
 use super::operator::{PASS, is_unread, unread};
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
-use super::procedure::{Ask, Procedure};
+use super::procedure::{Inquiry, Procedure};
 
 use pods::{due, image_of, is_new, replaced, unstarted};
 use rollout::{held_back, not_passed_on};
-use way::Way;
+use way::UpgradePlanner;
 
 pub use path::tag_version;
 
@@ -233,8 +233,8 @@ impl Procedure for Upgrade {
         true
     }
 
-    fn asks(&self, _seen: &Snapshot) -> Vec<Ask> {
-        vec![Ask::Budgets]
+    fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
+        vec![Inquiry::Budgets]
     }
 
     fn begins(&mut self, step: &Step, _at: Timestamp) {
@@ -303,7 +303,7 @@ fn decide(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result<Decision, W
         return Ok(Decision::Refuse(refusal));
     }
     let handover = upgrade.handover.clone();
-    let way = Way { seen, upgrade, aim: &upgrade.to, open: open.clone(), restarted, forth: true, handover };
+    let way = UpgradePlanner { seen, upgrade, aim: &upgrade.to, open: open.clone(), restarted, forth: true, handover };
     let decision = way.advance(steps);
     Ok(heeded(seen, memo, decision, &open))
 }
@@ -341,7 +341,7 @@ fn back(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade, begun: &[Begun]) -> Dec
     // Pods that still have the new image, and those that have the old one again.
     let went_back = |ordinal: &Ordinal| begun.iter().any(|step| step.back && step.id == way::replaces(seen, *ordinal));
     let restarted = set.wanted().filter(|ordinal| open.contains(ordinal) || went_back(ordinal)).collect();
-    let way = Way { seen, upgrade, aim: &upgrade.from, open: open.clone(), restarted, forth: false, handover: None };
+    let way = UpgradePlanner { seen, upgrade, aim: &upgrade.from, open: open.clone(), restarted, forth: false, handover: None };
     let decision = way.advance(Vec::new());
     heeded(seen, memo, decision, &open)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::decide::operation::action::{Action, Handover, Rollout};
 use crate::decide::operation::formation::{BACK, Formation, does_not_start, server};
 use crate::decide::operation::gates::{AGREE, LEAVE, wait};
-use crate::decide::operation::handover::{AWAITED, Obstacle};
+use crate::decide::operation::handover::{AWAITED, PromotionObstacle};
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
@@ -16,7 +16,7 @@ use super::Upgrade;
 use super::pods::{self, is_new, runs, unstarted};
 
 /// The way from the present state to `aim`: one pod at a time, from the highest ordinal down.
-pub struct Way<'a> {
+pub struct UpgradePlanner<'a> {
     pub seen: &'a Snapshot,
     pub upgrade: &'a Upgrade,
     pub aim: &'a Rollout,
@@ -29,7 +29,7 @@ pub struct Way<'a> {
     pub handover: Option<Handover>,
 }
 
-impl Way<'_> {
+impl UpgradePlanner<'_> {
     /// The remaining steps, after `steps`.
     pub fn advance(&self, mut steps: Vec<Step>) -> Decision {
         if let Some(handover) = &self.handover {
@@ -85,7 +85,7 @@ impl Way<'_> {
     fn after(&self, handover: &Handover, steps: Vec<Step>) -> Decision {
         let formation = Formation::Replication { primary: handover.to, writable: true };
         let upgrade = &Upgrade { formation, ..self.upgrade.clone() };
-        let way = Way { upgrade, open: self.open.clone(), restarted: self.restarted.clone(), handover: None, ..*self };
+        let way = UpgradePlanner { upgrade, open: self.open.clone(), restarted: self.restarted.clone(), handover: None, ..*self };
         match way.replace_all(steps) {
             Decision::Go(mut plan) => {
                 plan.notes.push(handover.note(self.seen));
@@ -166,10 +166,10 @@ impl Way<'_> {
 }
 
 /// The refusal if the primary would be replaced before a replica, and a switchover is not possible.
-fn not_last(seen: &Snapshot, from: Ordinal, to: Ordinal, obstacle: &Obstacle) -> Refusal {
+fn not_last(seen: &Snapshot, from: Ordinal, to: Ordinal, obstacle: &PromotionObstacle) -> Refusal {
     let (old, new, name) = (seen.pod_name(from), seen.pod_name(to), &seen.target.name);
     let refusal = match obstacle {
-        Obstacle::StartsWritable(_) => {
+        PromotionObstacle::StartsWritable(_) => {
             let summary = format!("{old} would become a replica, and would accept writes after its restart");
             Refusal::new(&rules::OPENS_ITSELF, summary)
         }

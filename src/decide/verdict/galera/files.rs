@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
-use crate::model::disk::{Disk, Process, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
 use crate::model::recovered::LastStart;
@@ -118,7 +118,7 @@ fn half_copies(scene: &Scene) -> Option<Finding> {
 
 /// Whether no state transfer can be running into this directory.
 fn rests(scene: &Scene, disk: &Disk) -> bool {
-    surely_no_primary(scene) || (disk.process == Process::None && has_primary(scene))
+    surely_no_primary(scene) || (disk.process == ServerProcess::None && has_primary(scene))
 }
 
 /// A zero UUID without the marks of a transfer.

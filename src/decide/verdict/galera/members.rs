@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::rules::galera as rule;
-use crate::model::disk::{Disk, Process, StateFile};
-use crate::model::galera::{Who, ist_possible};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
+use crate::model::galera::{OtherMemberKind, ist_possible};
 use crate::model::gvwstate::same_server;
 use crate::model::names::Ordinal;
 use crate::model::position::Position;
@@ -146,7 +146,7 @@ fn joiners(scene: &Scene) -> BTreeSet<Ordinal> {
     let donor_may_exist = has_primary(scene) || !unseen(scene).is_empty();
     let receives = |ordinal: &Ordinal| {
         let Some(disk) = scene.files(*ordinal) else { return false };
-        scene.standing(*ordinal) == Standing::Quiet && disk.process != Process::None && shows_transfer(disk)
+        scene.standing(*ordinal) == Standing::Quiet && disk.process != ServerProcess::None && shows_transfer(disk)
     };
     joiners.extend(scene.seen.members.keys().copied().filter(|ordinal| donor_may_exist && receives(ordinal)));
     joiners
@@ -214,7 +214,8 @@ fn donors(scene: &Scene, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
     let names = scene.names(donors.iter().copied());
     let first = names.first()?;
     // A pod that could not be queried, or a member outside of this StatefulSet, may be the joiner.
-    let strangers = || scene.groups.primaries().flat_map(|component| &component.others).any(|other| other.who == Who::Stranger);
+    let strangers =
+        || scene.groups.primaries().flat_map(|component| &component.others).any(|other| other.who == OtherMemberKind::Stranger);
     let by_hand = up(scene).any(|(ordinal, galera)| donors.contains(&ordinal) && galera.desync);
     let for_joiner = !by_hand && (!joiners.is_empty() || !unseen(scene).is_empty() || strangers());
     let finding = if for_joiner {
@@ -236,7 +237,7 @@ fn donors(scene: &Scene, joiners: &BTreeSet<Ordinal>) -> Option<Finding> {
 fn limbo(scene: &Scene, ordinal: Ordinal) -> Option<Finding> {
     let disk = scene.files(ordinal)?;
     let StateFile::Parsed(saved) = &disk.gvwstate else { return None };
-    let Process::Running { listening, .. } = &disk.process else { return None };
+    let ServerProcess::Running { listening, .. } = &disk.process else { return None };
     if has_primary(scene) || !listening.contains(&GROUP_PORT) || listening.contains(&3306) {
         return None;
     }
@@ -261,7 +262,7 @@ fn limbo(scene: &Scene, ordinal: Ordinal) -> Option<Finding> {
 /// The name of a saved member that is missing; `None` if its server waits as well, or responds.
 fn awaited(scene: &Scene, uuid: uuid::Uuid) -> Option<String> {
     let waits = |disk: &Disk| {
-        disk.process != Process::None && disk.gvwstate.parsed().is_some_and(|saved| same_server(saved.my_uuid, uuid))
+        disk.process != ServerProcess::None && disk.gvwstate.parsed().is_some_and(|saved| same_server(saved.my_uuid, uuid))
     };
     let present = scene.seen.members.values().any(|member| member.files.known().is_ok_and(waits));
     if present || up(scene).any(|(_, galera)| galera.status.gcomm_uuid.is_some_and(|id| same_server(id, uuid))) {

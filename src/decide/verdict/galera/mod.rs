@@ -11,10 +11,10 @@ use std::collections::BTreeSet;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::galera as rule;
-use crate::model::galera::{Component, Who};
+use crate::model::galera::{Component, OtherMemberKind};
 use crate::model::names::Ordinal;
 use crate::model::server::{Galera, Server};
-use crate::model::wsrep::{ClusterStatus, LocalState, Status};
+use crate::model::wsrep::{ClusterStatus, LocalState, WsrepStatus};
 
 use crate::decide::exit::Standing;
 use crate::decide::verdict::scene::{Scene, list, verb};
@@ -45,7 +45,7 @@ pub(super) fn shape(scene: &Scene) -> Option<String> {
 }
 
 /// Whether clients can use this member.
-pub(super) fn serves(status: &Status) -> Option<bool> {
+pub(super) fn serves(status: &WsrepStatus) -> Option<bool> {
     match (&status.cluster_status, &status.local_state) {
         (ClusterStatus::Primary, LocalState::Synced) => Some(status.serves()),
         (ClusterStatus::Primary, LocalState::Inconsistent) => Some(false),
@@ -66,8 +66,8 @@ fn primaries<'a>(scene: &'a Scene) -> Vec<&'a Component> {
 /// The pods in the view of a component, with those that do not respond.
 fn inside(component: &Component) -> BTreeSet<Ordinal> {
     let unresponsive = component.others.iter().filter_map(|other| match other.who {
-        Who::Unresponsive(ordinal) => Some(ordinal),
-        Who::Arbitrator | Who::Elsewhere(_) | Who::Stranger => None,
+        OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
+        OtherMemberKind::Arbitrator | OtherMemberKind::Elsewhere(_) | OtherMemberKind::Stranger => None,
     });
     component.ordinals.iter().copied().chain(unresponsive).collect()
 }
@@ -181,7 +181,7 @@ fn no_primary(scene: &Scene) -> Option<Finding> {
     Some(finding.about(names))
 }
 
-fn status_name(status: &Status) -> &str {
+fn status_name(status: &WsrepStatus) -> &str {
     match &status.cluster_status {
         ClusterStatus::Primary => "Primary",
         ClusterStatus::NonPrimary => "non-Primary",
@@ -210,12 +210,12 @@ fn not_in_view(scene: &Scene) -> Option<Finding> {
 fn outsiders(scene: &Scene) -> Vec<Finding> {
     let mut found = Vec::new();
     for component in scene.groups.primaries() {
-        let who = |who: Who| component.others.iter().filter(move |other| other.who == who);
+        let who = |who: OtherMemberKind| component.others.iter().filter(move |other| other.who == who);
         let empty_addresses = up(scene)
             .filter(|(ordinal, _)| component.ordinals.contains(ordinal))
             .map(|(_, galera)| galera.status.incoming_addresses.iter().filter(|address| address.is_empty()).count())
             .max();
-        let arbitrators = who(Who::Arbitrator).count().max(empty_addresses.unwrap_or(0));
+        let arbitrators = who(OtherMemberKind::Arbitrator).count().max(empty_addresses.unwrap_or(0));
         let views = |finding| {
             say(scene, finding, "wsrep_cluster_members", |ordinal, galera| {
                 component.ordinals.contains(&ordinal).then(|| view(galera))
@@ -228,7 +228,8 @@ fn outsiders(scene: &Scene) -> Vec<Finding> {
                 Some(galera.status.incoming_addresses.join(","))
             }));
         }
-        let strangers: Vec<String> = who(Who::Stranger).map(|member| format!("{} ({})", member.name, member.address)).collect();
+        let strangers: Vec<String> =
+            who(OtherMemberKind::Stranger).map(|member| format!("{} ({})", member.name, member.address)).collect();
         if !strangers.is_empty() {
             let summary = format!("the cluster has members outside of this StatefulSet: {}", list(&strangers));
             found.push(views(Finding::new(&rule::OUTSIDER, summary)));

@@ -5,7 +5,7 @@ use crate::decide::rules::backup as rule;
 use crate::decide::verdict::kubernetes::before;
 use crate::decide::verdict::scene::Scene;
 use crate::model::manager::Operator;
-use crate::model::operator::{Backup, RunEnd};
+use crate::model::operator::{OperatorBackup, RunEnd};
 
 use super::object;
 
@@ -22,27 +22,27 @@ pub(super) fn findings(scene: &Scene, operator: &Operator) -> Vec<Finding> {
     active.flat_map(check).flatten().chain(complete).collect()
 }
 
-fn name(backup: &Backup) -> String {
+fn name(backup: &OperatorBackup) -> String {
     format!("{} {}", backup.kind.name(), backup.name)
 }
 
-fn describe(operator: &Operator, backup: &Backup) -> String {
+fn describe(operator: &Operator, backup: &OperatorBackup) -> String {
     format!("describe {}.{} {}", backup.kind.resource(), operator.group.name(), backup.name)
 }
 
 /// When it last succeeded, in words.
-fn last(scene: &Scene, backup: &Backup) -> String {
+fn last(scene: &Scene, backup: &OperatorBackup) -> String {
     backup.last_success().map_or_else(|| "none known".to_owned(), |at| format!("{} ago", before(scene.seen.taken, at)))
 }
 
-fn with_condition(finding: Finding, backup: &Backup) -> Finding {
+fn with_condition(finding: Finding, backup: &OperatorBackup) -> Finding {
     match &backup.complete {
         Some(complete) => finding.seen(format!("condition Complete of {}", name(backup)), complete),
         None => finding,
     }
 }
 
-fn failed(scene: &Scene, operator: &Operator, backup: &Backup) -> Option<Finding> {
+fn failed(scene: &Scene, operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
     let (at, why) = backup.last_failure()?;
     let ago = at.map(|at| format!(" {} ago", before(scene.seen.taken, at))).unwrap_or_default();
     let finding = Finding::new(&rule::FAILED, format!("{} failed{ago}; its last success: {}", name(backup), last(scene, backup)))
@@ -50,7 +50,7 @@ fn failed(scene: &Scene, operator: &Operator, backup: &Backup) -> Option<Finding
     Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
 }
 
-fn shown_complete(operator: &Operator, backup: &Backup) -> Option<Finding> {
+fn shown_complete(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
     let complete = backup.complete.as_ref().filter(|complete| complete.holds == Some(true))?;
     if !complete.says_failed() && backup.last_failure().is_none() {
         return None;
@@ -60,14 +60,14 @@ fn shown_complete(operator: &Operator, backup: &Backup) -> Option<Finding> {
     Some(finding.kubectl(&describe(operator, backup)))
 }
 
-fn waits(operator: &Operator, backup: &Backup) -> Option<Finding> {
+fn waits(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
     backup.complete.as_ref().filter(|complete| complete.waits_for_ready())?;
     let finding = Finding::new(&rule::WAITS, format!("{} waits: for the operator, the cluster is not Ready", name(backup)));
     Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
 }
 
 /// Scheduled, and without a success for more than two intervals.
-fn late(scene: &Scene, operator: &Operator, backup: &Backup) -> Option<Finding> {
+fn late(scene: &Scene, operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
     let runs = backup.runs.known().ok()?;
     let interval = backup.interval_hours()?;
     let since = backup.last_success().or(backup.created)?;

@@ -6,7 +6,7 @@ use crate::decide::verdict::scene::{Scene, list, verb};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{Claim, UpdateStrategy};
 use crate::model::names::Ordinal;
-use crate::model::operator::{Condition, Maintenance, Mode, OperatorVersion};
+use crate::model::operator::{ClusterMode, Condition, Maintenance, OperatorVersion};
 
 use super::{Eye, certificates};
 
@@ -252,9 +252,11 @@ fn old_version(eye: &Eye) -> Option<Finding> {
         return None;
     }
     let (rule, summary) = match eye.view.spec.mode {
-        Mode::Galera => (&rule::RECOVERY_CHOICE, format!("the Galera recovery of operator {version} may choose the wrong pod")),
-        Mode::Replication => (&rule::SWITCHOVER_BUGS, format!("the switchover of operator {version} has known bugs")),
-        Mode::Standalone => return None,
+        ClusterMode::Galera => {
+            (&rule::RECOVERY_CHOICE, format!("the Galera recovery of operator {version} may choose the wrong pod"))
+        }
+        ClusterMode::Replication => (&rule::SWITCHOVER_BUGS, format!("the switchover of operator {version} has known bugs")),
+        ClusterMode::Standalone => return None,
     };
     Some(Finding::new(rule, summary).seen(source, image))
 }

@@ -5,7 +5,7 @@ use crate::decide::rules::managers as rule;
 use crate::decide::verdict::scene::{Scene, list, verb};
 use crate::model::kubernetes::{LabelledRole, RoleLabel};
 use crate::model::names::Ordinal;
-use crate::model::operator::Mode;
+use crate::model::operator::ClusterMode;
 use crate::model::topology::{Primary, Topology};
 
 use super::Eye;
@@ -78,7 +78,7 @@ fn wanted(eye: &Eye) -> Option<Finding> {
 fn differs(eye: &Eye) -> Option<Finding> {
     let told = eye.view.status.current_primary.as_ref()?;
     let primary = eye.scene.pod_name(by_sql(eye.scene)?);
-    if eye.view.spec.mode != Mode::Replication || *told == primary || eye.view.status.denies("PrimarySwitched") {
+    if eye.view.spec.mode != ClusterMode::Replication || *told == primary || eye.view.status.denies("PrimarySwitched") {
         return None;
     }
     let finding =
@@ -90,7 +90,7 @@ fn differs(eye: &Eye) -> Option<Finding> {
 
 /// The pod that writers are sent to does not serve clients, and another one could.
 fn not_serving(eye: &Eye) -> Option<Finding> {
-    let told = eye.view.status.current_primary.as_ref().filter(|_| eye.view.spec.mode == Mode::Galera)?;
+    let told = eye.view.status.current_primary.as_ref().filter(|_| eye.view.spec.mode == ClusterMode::Galera)?;
     let ordinal = Ordinal::of_pod(&eye.scene.seen.target.name, told)?;
     let others: Vec<String> =
         eye.scene.names(eye.scene.wanted().filter(|other| *other != ordinal && eye.scene.serves(*other) == Some(true)));
@@ -110,7 +110,7 @@ fn not_serving(eye: &Eye) -> Option<Finding> {
 
 /// Role labels of a Galera cluster, compared with the operator's primary: by SQL every member is one.
 fn galera_labels(eye: &Eye) -> Option<Finding> {
-    let told = eye.view.status.current_primary.as_ref().filter(|_| eye.view.spec.mode == Mode::Galera)?;
+    let told = eye.view.status.current_primary.as_ref().filter(|_| eye.view.spec.mode == ClusterMode::Galera)?;
     if eye.view.status.denies("PrimarySwitched") {
         return None;
     }
@@ -134,7 +134,7 @@ fn galera_labels(eye: &Eye) -> Option<Finding> {
 
 /// The `-primary` Service of a Galera cluster; for replication, see MDB351, by SQL.
 fn service(eye: &Eye) -> Option<Finding> {
-    let told = eye.view.status.current_primary.as_ref().filter(|_| eye.view.spec.mode == Mode::Galera)?;
+    let told = eye.view.status.current_primary.as_ref().filter(|_| eye.view.spec.mode == ClusterMode::Galera)?;
     let name = format!("{}-primary", eye.view.name);
     let service = eye.scene.seen.objects.services.known().ok()?.iter().find(|service| service.name == name)?;
     let selected = service.selector.get("statefulset.kubernetes.io/pod-name")?;

@@ -52,7 +52,7 @@ pub(super) fn cases() -> Vec<Case> {
 fn die(seen: &mut Snapshot) {
     quiet(seen, 0);
     let files = files_of(seen, 0);
-    (files.process, files.died) = (crate::model::disk::Process::None, true);
+    (files.process, files.died) = (crate::model::disk::ServerProcess::None, true);
 }
 
 fn unfinished(holder: Option<&str>) -> Undertaking {

@@ -410,7 +410,7 @@ fn a_sidecar_that_fails_is_not_what_keeps_the_server_from_starting() {
 fn a_container_that_runs_without_a_server_process_is_starting() {
     let mut seen = single();
     member_of(&mut seen, 0).server = Fact::Unknown(Why::NotRunning("no mariadbd process runs in the container".to_owned()));
-    files_of(&mut seen, 0).process = crate::model::disk::Process::None;
+    files_of(&mut seen, 0).process = crate::model::disk::ServerProcess::None;
     container_of(&mut seen, 0).state = ContainerState::Running { since: Some(at(-5)) };
     pod_of(&mut seen, 0).ready = false;
     assert_eq!(alarms(&seen), ["MDB109"]);
@@ -420,7 +420,7 @@ fn a_container_that_runs_without_a_server_process_is_starting() {
 fn a_process_stopped_by_a_signal_is_reported_even_after_a_timeout() {
     let mut seen = single();
     member_of(&mut seen, 0).server = Fact::Unknown(timed_out());
-    files_of(&mut seen, 0).process = crate::model::disk::Process::Running { pid: 1, state: 'T', listening: vec![3306] };
+    files_of(&mut seen, 0).process = crate::model::disk::ServerProcess::Running { pid: 1, state: 'T', listening: vec![3306] };
     assert_eq!(alarms(&seen), ["MDB120", "MDB118"]);
 }
 

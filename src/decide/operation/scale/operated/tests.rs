@@ -8,7 +8,7 @@ use crate::decide::operation::task::Task;
 use crate::decide::operation::testing::{self, New};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Claim;
-use crate::model::operator::{Backup, BackupKind, Mode};
+use crate::model::operator::{BackupKind, ClusterMode, OperatorBackup};
 use crate::model::testing::{claim, condition, noon, operated_replication, operator_of, replica, server_of, view_of};
 
 fn says(seen: &mut Snapshot, name: &str, holds: bool, reason: &str) {
@@ -24,15 +24,15 @@ fn claims(seen: &mut Snapshot) -> &mut Vec<Claim> {
     }
 }
 
-fn backups(seen: &mut Snapshot) -> &mut Vec<Backup> {
+fn backups(seen: &mut Snapshot) -> &mut Vec<OperatorBackup> {
     match &mut operator_of(seen).backups {
         Fact::Known(backups) => backups,
         Fact::Unknown(why) => panic!("{why}"),
     }
 }
 
-fn backup(reason: &str) -> Backup {
-    Backup {
+fn backup(reason: &str) -> OperatorBackup {
+    OperatorBackup {
         kind: BackupKind::Physical,
         name: "db-pb-scaleout".to_owned(),
         uid: "b".to_owned(),
@@ -193,7 +193,7 @@ fn what_closes_the_safe_way_is_a_refusal_that_names_it() {
     assert!(begun(&operated_replication(), 3).unwrap_err().contains("nothing to do"));
     assert!(begun(&operated_replication(), 1).unwrap_err().starts_with("MDB745"));
     let mut galera = operated_replication();
-    view_of(&mut galera).spec.mode = Mode::Galera;
+    view_of(&mut galera).spec.mode = ClusterMode::Galera;
     assert!(begun(&galera, 5).unwrap_err().starts_with("MDB745"));
 }
 

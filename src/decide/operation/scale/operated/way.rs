@@ -1,7 +1,7 @@
 //! Whether mariadb-operator would scale safely now. If not, it does not wait: it lets the StatefulSet grow at once, and the new replica
 //! starts on an empty data directory, or on the data of an earlier one.
 
-use crate::decide::can_stop::{Leave, Load, Stop};
+use crate::decide::can_stop::{Leave, Load, StopScope};
 use crate::decide::operation::action::Range;
 use crate::decide::operation::formation::Formation;
 use crate::decide::operation::gates::against;
@@ -10,7 +10,7 @@ use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
 use crate::model::names::Ordinal;
-use crate::model::operator::{Backup, BackupKind, Condition, OperatorView};
+use crate::model::operator::{BackupKind, Condition, OperatorBackup, OperatorView};
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
@@ -87,10 +87,10 @@ pub fn temporary(view: &OperatorView) -> String {
 ///
 /// # Errors
 /// The backups are not known.
-pub fn backup<'a>(seen: &'a Snapshot, view: &OperatorView) -> Result<Option<&'a Backup>, Why> {
+pub fn backup<'a>(seen: &'a Snapshot, view: &OperatorView) -> Result<Option<&'a OperatorBackup>, Why> {
     let Some(operator) = seen.objects.manager.operator() else { return Ok(None) };
     let name = temporary(view);
-    let own = |backup: &&Backup| backup.kind == BackupKind::Physical && backup.name == name;
+    let own = |backup: &&OperatorBackup| backup.kind == BackupKind::Physical && backup.name == name;
     Ok(operator.backups.known().map_err(Clone::clone)?.iter().find(own))
 }
 
@@ -189,7 +189,7 @@ pub fn inwards(seen: &Snapshot, view: &OperatorView, now: Range, replicas: u32) 
 /// A fact that is needed is not known.
 pub fn spared(seen: &Snapshot, now: Range, replicas: u32) -> Result<Vec<String>, Why> {
     let ordinals = now.ordinals().skip(replicas as usize).collect();
-    against(seen, &Stop { ordinals, nodes: false, load: Load::Any, leave: Leave::EitherWay })
+    against(seen, &StopScope { ordinals, nodes: false, load: Load::Any, leave: Leave::EitherWay })
 }
 
 /// Why the operator's scale-out has failed, in its own words. The backup may have failed although its condition is Complete.

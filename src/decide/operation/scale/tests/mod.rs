@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::ScaleRequest;
 use super::back::without_unscheduled;
 use super::steps::arithmetic;
-use crate::decide::can_stop::{Leave, Load, Stop};
+use crate::decide::can_stop::{Leave, Load, StopScope};
 use crate::decide::operation::abort::undo;
 use crate::decide::operation::action::Range;
 use crate::decide::operation::gates::against;
@@ -22,7 +22,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Claim;
 use crate::model::manager::{Manager, Operator};
 use crate::model::names::Ordinal;
-use crate::model::operator::Mode;
+use crate::model::operator::ClusterMode;
 use crate::model::quorum::Quorum;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
@@ -117,7 +117,7 @@ fn votes_are_counted_with_those_that_weigh_and_those_without_data() {
 #[test]
 fn one_of_two_members_is_removed_only_by_a_graceful_shutdown() {
     let seen = two_members();
-    let stop = |leave| Stop { ordinals: BTreeSet::from([Ordinal(1)]), nodes: false, load: Load::Any, leave };
+    let stop = |leave| StopScope { ordinals: BTreeSet::from([Ordinal(1)]), nodes: false, load: Load::Any, leave };
     let mut weighs = seen.clone();
     for ordinal in 0..2 {
         galera_of(&mut weighs, ordinal).status.cluster_weight = Some(2);
@@ -276,11 +276,11 @@ fn the_operator_is_asked_by_its_own_object() {
         seen
     };
     for (mode, replicas, patch) in [
-        (Mode::Galera, 5, Some("{\"spec\":{\"replicas\":5}}")),
-        (Mode::Galera, 4, Some("{\"spec\":{\"replicas\":4,\"replicasAllowEvenNumber\":true}}")),
-        (Mode::Replication, 1, None),
-        (Mode::Galera, 1, None),
-        (Mode::Standalone, 3, None),
+        (ClusterMode::Galera, 5, Some("{\"spec\":{\"replicas\":5}}")),
+        (ClusterMode::Galera, 4, Some("{\"spec\":{\"replicas\":4,\"replicasAllowEvenNumber\":true}}")),
+        (ClusterMode::Replication, 1, None),
+        (ClusterMode::Galera, 1, None),
+        (ClusterMode::Standalone, 3, None),
     ] {
         let refusal =
             crate::decide::operation::scale::kind::operated(&owned(mode), Range { start: 0, replicas: 3 }, replicas).unwrap();
@@ -290,7 +290,7 @@ fn the_operator_is_asked_by_its_own_object() {
         assert_eq!(told.contains("mariadbs.k8s.mariadb.com"), patch.is_some(), "{mode:?} {replicas}: {told}");
         assert!(words.is_none_or(|words| told.contains(&words)), "{mode:?} {replicas}: {told}");
     }
-    assert!(begun(&to(5), &owned(Mode::Galera)).unwrap_err().starts_with("MDB745"));
+    assert!(begun(&to(5), &owned(ClusterMode::Galera)).unwrap_err().starts_with("MDB745"));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::decide::operation::journal::Operation;
 use crate::decide::operation::plan::{Decision, Loss, Step};
 use crate::decide::operation::scale::Scale;
 use crate::decide::operation::scale::Volumes;
-use crate::decide::operation::scale::stale::{Group, Holds, delete, judge};
+use crate::decide::operation::scale::stale::{MemberStates, VolumeComparison, delete, judge};
 use crate::decide::recover::elect_at_rest;
 use crate::model::disk::{Disk, StateFile};
 use crate::model::fact::Fact;
@@ -167,14 +167,14 @@ fn a_data_directory_is_judged_by_history_and_position() {
     let history = Uuid::from_u128(1);
     let mut donor = galera_of(&mut seen.clone(), 0).status.clone();
     (donor.local_state_uuid, donor.last_committed, donor.cached_downto) = (history, Some(90), Some(50));
-    let group = Group { history, at: 90, donors: vec![&donor] };
+    let group = MemberStates { history, at: 90, donors: vec![&donor] };
     let recovered =
         |uuid, seqno| Recovered { by: RecoveredBy::Helper, position: Fact::Known(Position { uuid, seqno, gtid: None }) };
     let foreign = Uuid::from_u128(2);
     let half = || Disk { transfer_markers: vec!["sst_in_progress".to_owned()], ..stopped_at(foreign, Some(3)) };
     let empty = || Disk { initialised: false, grastate: StateFile::Absent, ..disk(None) };
     let without_state = || Disk { grastate: StateFile::Absent, ..disk(None) };
-    let known = |seqno, missing_only| Holds::Known { seqno, missing_only };
+    let known = |seqno, missing_only| VolumeComparison::Known { seqno, missing_only };
     let last = |seqno, safe| {
         let state = Grastate { version: None, uuid: history, seqno, safe_to_bootstrap: Some(safe) };
         Disk { grastate: StateFile::Parsed(state), ..disk(None) }
@@ -187,27 +187,32 @@ fn a_data_directory_is_judged_by_history_and_position() {
         members: (0..members).map(|member| (Uuid::from_u128(7 + u128::from(member)), 0)).collect(),
     };
     let killed = |members| Disk { gvwstate: StateFile::Parsed(view(members)), ..last(None, false) };
-    let apart = |seqno| Holds::Apart { uuid: history, seqno, from: Ordinal(3) };
+    let apart = |seqno| VolumeComparison::Apart { uuid: history, seqno, from: Ordinal(3) };
     for (name, disk, position, holds) in [
-        ("empty", empty(), None, Holds::Nothing("no database")),
-        ("half a copy", half(), None, Holds::Nothing("an incomplete SST")),
-        ("first copy cut", Disk { grastate: StateFile::Empty, ..disk(None) }, None, Holds::Nothing("an incomplete SST")),
+        ("empty", empty(), None, VolumeComparison::Nothing("no database")),
+        ("half a copy", half(), None, VolumeComparison::Nothing("an incomplete SST")),
+        (
+            "first copy cut",
+            Disk { grastate: StateFile::Empty, ..disk(None) },
+            None,
+            VolumeComparison::Nothing("an incomplete SST"),
+        ),
         ("in reach", stopped_at(history, Some(49)), None, known(49, true)),
         ("out of reach", stopped_at(history, Some(48)), None, known(48, false)),
         ("as far as the group", stopped_at(history, Some(90)), None, known(90, true)),
-        ("ahead", stopped_at(history, Some(91)), None, Holds::Ahead { seqno: 91, group: 90 }),
-        ("another history", stopped_at(foreign, Some(3)), None, Holds::Foreign { uuid: foreign, seqno: Some(3) }),
-        ("another one, killed", stopped_at(foreign, None), None, Holds::Foreign { uuid: foreign, seqno: None }),
+        ("ahead", stopped_at(history, Some(91)), None, VolumeComparison::Ahead { seqno: 91, group: 90 }),
+        ("another history", stopped_at(foreign, Some(3)), None, VolumeComparison::Foreign { uuid: foreign, seqno: Some(3) }),
+        ("another one, killed", stopped_at(foreign, None), None, VolumeComparison::Foreign { uuid: foreign, seqno: None }),
         ("killed and recovered", stopped_at(history, None), Some(recovered(history, Some(60))), known(60, true)),
         (
             "ahead by recovery",
             stopped_at(history, None),
             Some(recovered(history, Some(99))),
-            Holds::Ahead { seqno: 99, group: 90 },
+            VolumeComparison::Ahead { seqno: 99, group: 90 },
         ),
         ("the last of a component, and behind", last(Some(60), true), None, apart(60)),
         ("the last of a component, as far as the group", last(Some(90), true), None, apart(90)),
-        ("the last of a component, and ahead", last(Some(91), true), None, Holds::Ahead { seqno: 91, group: 90 }),
+        ("the last of a component, and ahead", last(Some(91), true), None, VolumeComparison::Ahead { seqno: 91, group: 90 }),
         ("bootstrapped and killed alone", killed(1), Some(recovered(history, Some(60))), apart(60)),
         ("killed among others", killed(2), Some(recovered(history, Some(60))), known(60, true)),
         ("its file given up", stopped_at(Uuid::nil(), None), Some(recovered(history, Some(60))), known(60, false)),
@@ -215,13 +220,13 @@ fn a_data_directory_is_judged_by_history_and_position() {
             "its file given up, of others",
             stopped_at(Uuid::nil(), None),
             Some(recovered(foreign, Some(60))),
-            Holds::Foreign { uuid: foreign, seqno: Some(60) },
+            VolumeComparison::Foreign { uuid: foreign, seqno: Some(60) },
         ),
         (
             "a server without Galera",
             without_state(),
             Some(recovered(Uuid::nil(), None)),
-            Holds::Untold("its database was never part of a Galera cluster".to_owned()),
+            VolumeComparison::Untold("its database was never part of a Galera cluster".to_owned()),
         ),
     ] {
         let positions = position.map(|position| (Ordinal(3), position)).into_iter().collect();
@@ -231,5 +236,8 @@ fn a_data_directory_is_judged_by_history_and_position() {
     }
     let elsewhere = Disk { datadir: "/tmp/data".to_owned(), ..stopped_at(history, Some(1)) };
     let election = elect_at_rest(&seen, &BTreeMap::from([(Ordinal(3), elsewhere)]), &BTreeMap::new());
-    assert!(matches!(judge(&election.candidates[&Ordinal(3)], None, &group), Holds::Untold(_)), "another directory was read");
+    assert!(
+        matches!(judge(&election.candidates[&Ordinal(3)], None, &group), VolumeComparison::Untold(_)),
+        "another directory was read"
+    );
 }

@@ -28,7 +28,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use super::{Failed, Promotion, Switchover, Way, asked_for, cannot, no_role, strays};
+use super::{FailedPrimary, Promotion, Switchover, SwitchoverMethod, asked_for, cannot, no_role, strays};
 use death::{fence, is_isolated, may_run, may_run_on, must_be_fenced};
 pub use death::{has_started, may_run_elsewhere};
 use election::{Elected, attainable, detached, elect, lacking, ranked, unread};
@@ -87,15 +87,15 @@ pub fn begin(asked: &FailoverRequest, seen: &Snapshot) -> Result<Beginning<Switc
         Ok(handover) => Handover { detached: detached(seen, from, to), forfeited, ..handover },
         Err(obstacle) => return Ok(Beginning::Refuse(cannot(seen, Goal::Failover, (from, to), &obstacle))),
     };
-    let failed = Some(Failed {
+    let failed = Some(FailedPrimary {
         pod: uid(seen, from),
         node: seen.members.get(&from).and_then(|member| member.pod.as_ref()?.node.clone()),
         isolated,
         losses,
         detached: handover.detached.clone(),
-        ..Failed::default()
+        ..FailedPrimary::default()
     });
-    let way = Way::Servers { external: asked.external };
+    let way = SwitchoverMethod::Servers { external: asked.external };
     let switchover = Switchover { handover: Some(handover), failed, ..Switchover::new(from, to, way) };
     Ok(Beginning::of(seen, switchover))
 }
@@ -142,7 +142,7 @@ fn responds(seen: &Snapshot, from: Ordinal) -> Option<Refusal> {
     })
 }
 
-pub fn decide(seen: &Snapshot, switchover: &Switchover, failed: &Failed) -> Result<Decision, Why> {
+pub fn decide(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) -> Result<Decision, Why> {
     let (from, to) = (switchover.from, switchover.to);
     let Some(handover) = &switchover.handover else { return Ok(returned(seen, switchover, failed)) };
     let Some(new) = server(seen, to) else {
@@ -231,7 +231,7 @@ fn unasked(steps: Result<Vec<Step>, String>) -> Decision {
 }
 
 /// The new primary accepts writes. The old one gets some time to come back as a replica.
-fn returned(seen: &Snapshot, switchover: &Switchover, failed: &Failed) -> Decision {
+fn returned(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) -> Decision {
     let (from, to) = (switchover.from, switchover.to);
     if server(seen, from).is_none() {
         let since = switchover.promoted.and_then(|at| Duration::try_from(seen.taken.duration_since(at)).ok());

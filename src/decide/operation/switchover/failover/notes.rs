@@ -3,7 +3,7 @@
 use crate::decide::operation::action::Handover;
 use crate::decide::operation::formation::server;
 use crate::decide::operation::handover::written_alone;
-use crate::decide::operation::switchover::{Failed, Switchover};
+use crate::decide::operation::switchover::{FailedPrimary, Switchover};
 use crate::decide::operation::writable::starts_writable;
 use crate::model::gtid::GtidList;
 use crate::model::names::Ordinal;
@@ -53,7 +53,7 @@ fn detached(seen: &Snapshot, replicas: &[(Ordinal, String)], primary: Ordinal) -
 
 /// The remarks at the end: every server that does not replicate from the new primary, or would not stay a replica.
 #[must_use]
-pub fn remarks(seen: &Snapshot, switchover: &Switchover, failed: &Failed) -> Vec<String> {
+pub fn remarks(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) -> Vec<String> {
     let (new, name) = (seen.pod_name(switchover.to), &seen.target.name);
     let absent =
         seen.objects.stateful_set.wanted().filter(|ordinal| *ordinal != switchover.to && server(seen, *ordinal).is_none());

@@ -1,6 +1,6 @@
 use crate::decide::rules::galera as rule;
 use crate::decide::verdict::State;
-use crate::model::disk::{Copying, Process, Side, StateFile};
+use crate::model::disk::{Copying, ServerProcess, StateFile, TransferSide};
 use crate::model::fact::{Fact, Obstacle, Why};
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::{ContainerState, Event, Handler, PodManagement, Probe};
@@ -116,7 +116,7 @@ pub(super) fn cases() -> Vec<Case> {
             hit: |seen| transfer(seen, 2),
             miss: |seen| {
                 transfer(seen, 2);
-                files_of(seen, 2).process = Process::None;
+                files_of(seen, 2).process = ServerProcess::None;
                 out_of_view(seen, 2);
             },
         },
@@ -398,7 +398,7 @@ pub(in crate::decide) fn out_of_view(seen: &mut Snapshot, ordinal: u32) {
 pub(in crate::decide) fn no_sql_after_crash(seen: &mut Snapshot, ordinal: u32) {
     quiet(seen, ordinal);
     out_of_view(seen, ordinal);
-    files_of(seen, ordinal).process = Process::Running { pid: 1, state: 'S', listening: vec![4567] };
+    files_of(seen, ordinal).process = ServerProcess::Running { pid: 1, state: 'S', listening: vec![4567] };
     container_of(seen, ordinal).restarts = 1;
     container_of(seen, ordinal).last_end = Some(end("Error", 137, 25));
 }
@@ -440,8 +440,8 @@ fn copying(seen: &mut Snapshot, percent: u64) {
         let (method, peer, bytes) = ("rsync".to_owned(), peer.map(str::to_owned), Some(mib << 20));
         Some(Copying { side, method, seconds: 20, peer, bytes })
     };
-    files_of(seen, 0).copying = copying(Side::Donor, Some("db-2.db"), 2000);
-    files_of(seen, 2).copying = copying(Side::Joiner, None, 20 * percent);
+    files_of(seen, 0).copying = copying(TransferSide::Donor, Some("db-2.db"), 2000);
+    files_of(seen, 2).copying = copying(TransferSide::Joiner, None, 20 * percent);
     container_of(seen, 2).started = Some(false);
     seen.objects.stateful_set.layout.startup_probe = Some(probe(60));
 }

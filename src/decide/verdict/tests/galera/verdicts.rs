@@ -89,7 +89,7 @@ fn a_member_in_sst_is_a_warning_and_no_more() {
     let files = files_of(&mut seen, 2);
     files.grastate = StateFile::Empty;
     files.transfer_markers = vec!["sst_in_progress".to_owned()];
-    files.process = Process::Running { pid: 1, state: 'S', listening: vec![4444, 4567] };
+    files.process = ServerProcess::Running { pid: 1, state: 'S', listening: vec![4444, 4567] };
     assert_eq!(alarms(&seen), ["MDB216"], "{:#?}", verdict(&seen));
     assert_eq!(verdict(&seen).state, State::Degraded);
 }

@@ -4,7 +4,7 @@ pub(super) use cases::cases;
 
 use crate::model::kubernetes::{Claim, RoleLabel, Service, UpdateStrategy};
 use crate::model::manager::Manager;
-use crate::model::operator::{Backup, BackupKind, BackupRun, Condition, Mode, RunEnd};
+use crate::model::operator::{BackupKind, BackupRun, ClusterMode, Condition, OperatorBackup, RunEnd};
 use crate::model::operator_version::OperatorDeployment;
 use crate::model::testing::{
     files_of, galera_of, healthy_galera, healthy_replication, operator_of, operator_view, server_of, view_of,
@@ -14,14 +14,14 @@ use crate::model::wsrep::ClusterStatus;
 use super::*;
 
 /// A cluster that mariadb-operator manages and considers healthy.
-fn managed(mut seen: Snapshot, mode: Mode) -> Snapshot {
+fn managed(mut seen: Snapshot, mode: ClusterMode) -> Snapshot {
     let mut view = operator_view();
     view.spec.mode = mode;
     seen.objects.manager = Manager::of(&seen.objects.stateful_set, Fact::Known(Some(view)));
     let operator = operator_of(&mut seen);
     operator.owns = true;
     operator.backups = Fact::Known(vec![nightly()]);
-    if mode == Mode::Galera {
+    if mode == ClusterMode::Galera {
         believe(&mut seen, "GaleraReady", true, "GaleraReady", "Galera ready", 3600);
         believe(&mut seen, "GaleraConfigured", true, "GaleraConfigured", "Galera configured", 3600);
     }
@@ -29,11 +29,11 @@ fn managed(mut seen: Snapshot, mode: Mode) -> Snapshot {
 }
 
 fn replication() -> Snapshot {
-    managed(healthy_replication(), Mode::Replication)
+    managed(healthy_replication(), ClusterMode::Replication)
 }
 
 fn galera() -> Snapshot {
-    managed(healthy_galera(), Mode::Galera)
+    managed(healthy_galera(), ClusterMode::Galera)
 }
 
 /// Replaces a condition, `age` seconds old.
@@ -48,9 +48,9 @@ fn condition(name: &str, holds: bool, reason: &str, message: &str, age: i64) -> 
 }
 
 /// Succeeded nine hours before the check.
-fn nightly() -> Backup {
+fn nightly() -> OperatorBackup {
     let done = at(-9 * 3600);
-    Backup {
+    OperatorBackup {
         kind: BackupKind::Physical,
         name: "nightly".into(),
         uid: "1".into(),
@@ -67,7 +67,7 @@ fn nightly() -> Backup {
     }
 }
 
-fn backup_of(seen: &mut Snapshot) -> &mut Backup {
+fn backup_of(seen: &mut Snapshot) -> &mut OperatorBackup {
     match &mut operator_of(seen).backups {
         Fact::Known(backups) => &mut backups[0],
         Fact::Unknown(why) => panic!("the backups are unknown: {why}"),
