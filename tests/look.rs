@@ -171,7 +171,7 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
         cluster.member(6).exec = ExecState::Missing;
         cluster.member(7).exec = ExecState::EndsWithoutStatus;
         cluster.member(8).exec = ExecState::Late(Duration::from_millis(200));
-        cluster.member(9).sql = Sql::Silent;
+        cluster.member(9).sql = Sql::Unresponsive;
         cluster.member(10).sql = Sql::NoClient;
     }
     let seen = look_at(&world).await;
@@ -207,7 +207,7 @@ async fn a_node_that_does_not_respond_costs_the_pod_timeout_and_the_others_are_s
 async fn nodes_are_seen_as_their_kubelets_are() {
     let world = World::with([Cluster::replication("shop", "db", 3)]);
     world.lock().nodes.insert("n2".into(), Node::NotReady);
-    world.lock().nodes.insert("n3".into(), Node::Silent);
+    world.lock().nodes.insert("n3".into(), Node::Unresponsive);
     let seen = look_at(&world).await;
     let ready: Vec<&NodeReady> = seen.objects.nodes.known().unwrap().iter().map(|node| &node.ready).collect();
     assert!(matches!(ready[..], [NodeReady::Yes, NodeReady::No(_), NodeReady::Unresponsive { since: Some(_) }]), "{ready:?}");

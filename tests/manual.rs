@@ -9,7 +9,7 @@ use clap::Command;
 use futures::stream::{self, StreamExt as _};
 use kubectl_mariadb::cli::manual::{self, ALWAYS, ManualPage};
 
-use crate::rights::{
+use crate::permissions::{
     controlled, crashed, diverged, fleet, hangs, led_by_another, operated, replicating, scaled_in, without_node,
 };
 use crate::screens;

@@ -7,7 +7,7 @@ use anstyle_svg::Term;
 use jiff::Timestamp;
 use kubectl_mariadb::process::Process;
 
-use crate::rights::led_by_another;
+use crate::permissions::led_by_another;
 use crate::support::world::{Cluster, Pod, Shared, Sql, World};
 
 /// A picture: a cluster in some trouble, a command, and the width of the terminal.

@@ -93,7 +93,7 @@ async fn every_kind_of_change_is_a_new_view() {
     world.lock().cluster("db").member(1).claim_deleted = true;
     let deleted = |view: &View| only(view).objects.claims.known().unwrap().iter().any(|claim| claim.deletion.is_some());
     until(&mut watching, "a claim", deleted).await;
-    world.lock().nodes.insert("n2".into(), Node::Silent);
+    world.lock().nodes.insert("n2".into(), Node::Unresponsive);
     let silent = |view: &View| format!("{:?}", only(view).objects.nodes).contains("Unresponsive");
     until(&mut watching, "a node", silent).await;
     world.lock().cluster("db").warnings.push(("Pod/db-1".into(), "BackOff", "restarting"));

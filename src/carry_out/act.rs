@@ -131,13 +131,15 @@ impl Hands<'_> {
             Action::Fence { ordinal } => Box::pin(self.fence(seen, *ordinal, dry_run)).await?,
             Action::Evict { ordinal } => self.evict(seen, *ordinal, dry_run).await?,
             Action::Convert { ordinal } if !dry_run => self.convert(seen, *ordinal).await?,
-            Action::Open { ordinal } if !dry_run => Box::pin(open(self.api, &PodRef::of(set, *ordinal))).await?,
-            Action::Close { ordinal } if !dry_run => Box::pin(demote(self.api, &PodRef::of(set, *ordinal))).await?,
-            Action::HandOver { handover } if !dry_run => Box::pin(self.has_readable_account(seen, handover.to)).await?,
+            Action::MakeWritable { ordinal } if !dry_run => Box::pin(open(self.api, &PodRef::of(set, *ordinal))).await?,
+            Action::MakeReadOnly { ordinal } if !dry_run => Box::pin(demote(self.api, &PodRef::of(set, *ordinal))).await?,
+            Action::BeginPrimaryMove { primary_move } if !dry_run => {
+                Box::pin(self.has_readable_account(seen, primary_move.to)).await?;
+            }
             Action::Follow { ordinals, source } if !dry_run => {
                 Box::pin(self.follow(seen, ordinals, *source)).await?;
             }
-            Action::HandedOver { ordinal, from } if !dry_run => Box::pin(self.move_events(seen, *from, *ordinal)).await?,
+            Action::FinishPrimaryMove { ordinal, from } if !dry_run => Box::pin(self.move_events(seen, *from, *ordinal)).await?,
             Action::Promote { ordinal, semi_sync } if !dry_run => Box::pin(self.promote(seen, *ordinal, *semi_sync)).await?,
             Action::Apply { ordinal } if !dry_run => Box::pin(self.apply(seen, *ordinal)).await?,
             Action::Seal { ordinals, read_only } if !dry_run => Box::pin(self.seal(seen, ordinals, *read_only)).await?,
@@ -165,10 +167,10 @@ impl Hands<'_> {
             | Action::Forget
             | Action::Elect { .. }
             | Action::Convert { .. }
-            | Action::Open { .. }
-            | Action::Close { .. }
-            | Action::HandOver { .. }
-            | Action::HandedOver { .. }
+            | Action::MakeWritable { .. }
+            | Action::MakeReadOnly { .. }
+            | Action::BeginPrimaryMove { .. }
+            | Action::FinishPrimaryMove { .. }
             | Action::Acknowledge { .. }
             | Action::Drain { .. }
             | Action::Seal { .. }

@@ -8,7 +8,7 @@ use crate::api::sql::connection::{PLAIN, literal};
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
 use crate::decide::operation::action::SemiSyncWait;
-use crate::decide::operation::handover::{host_of, moved_semi_sync};
+use crate::decide::operation::primary_move::{host_of, moved_semi_sync};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::source::upstream;

@@ -172,7 +172,7 @@ impl Preparation<'_> {
 
     /// `None`: the plan makes no server read-only.
     async fn activity(&self, seen: &Snapshot, plan: &Plan, server: Ordinal) -> Option<Fact<Activity>> {
-        plan.steps.iter().find(|step| step.act.closes())?;
+        plan.steps.iter().find(|step| step.act.makes_read_only())?;
         let pod = PodRef::of(&seen.objects.stateful_set, server);
         Some(Box::pin(activity(self.api, &pod, self.depth.pod_timeout)).await)
     }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::api::PodRef;
 use crate::api::writes::{Denied, Resource, patch};
-use crate::decide::operation::handover::routing::{Relabel, identity, relabels};
+use crate::decide::operation::primary_move::routing::{Relabel, identity, relabels};
 use crate::model::kubernetes::RoleLabel;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;

@@ -70,14 +70,14 @@ impl Hands<'_> {
     ) -> Result<(), Denied> {
         let set = &seen.objects.stateful_set;
         let helper = self.template(set).seeder(ordinal, datadir, address(seen, donor)?).map_err(Denied::Refused)?;
-        let giver = Giver {
+        let seed_donor = SeedDonor {
             api: self.api,
             pod: PodRef::of(set, donor),
             datadir,
             replicates: true,
             source_file: source_file(seen, donor),
         };
-        self.send(set, &giver, &helper, dry_run).await
+        self.send(set, &seed_donor, &helper, dry_run).await
     }
 
     /// Copies the data of `donor` beside that of a replica. A primary replicates from no server, so the replica keeps its own account.
@@ -95,18 +95,18 @@ impl Hands<'_> {
         let replicates = replicates.ok_or_else(|| Denied::Lost(format!("{} does not respond now", donor.pod(&set.name))))?;
         let task = Renewal::Copy { from: address(seen, donor)?, mark, is_primary: !replicates };
         let helper = self.template(set).renewer(ordinal, placed(seen, ordinal), datadir, task).map_err(Denied::Refused)?;
-        let giver =
-            Giver { api: self.api, pod: PodRef::of(set, donor), datadir, replicates, source_file: source_file(seen, donor) };
-        self.send(set, &giver, &helper, dry_run).await
+        let seed_donor =
+            SeedDonor { api: self.api, pod: PodRef::of(set, donor), datadir, replicates, source_file: source_file(seen, donor) };
+        self.send(set, &seed_donor, &helper, dry_run).await
     }
 
     /// Has a server send its data to a helper pod.
-    async fn send(&self, set: &StatefulSet, giver: &Giver<'_>, helper: &Helper, dry_run: bool) -> Result<(), Denied> {
+    async fn send(&self, set: &StatefulSet, seed_donor: &SeedDonor<'_>, helper: &Helper, dry_run: bool) -> Result<(), Denied> {
         let Some(pods) = self.helpers(set, std::slice::from_ref(helper), dry_run).await? else { return Ok(()) };
         // A primary may still know what it replicated from: a former primary without an account needs that.
-        let follows = if giver.replicates { Some(giver.follows().await?) } else { giver.follows().await.ok() };
+        let follows = if seed_donor.replicates { Some(seed_donor.follows().await?) } else { seed_donor.follows().await.ok() };
         done(
-            pods.beside(helper, |taker| giver.give(taker, &set.namespace, follows.as_ref())).await,
+            pods.beside(helper, |taker| seed_donor.give(taker, &set.namespace, follows.as_ref())).await,
             &helper.ordinal.pod(&set.name),
         )
     }
@@ -145,7 +145,7 @@ fn done(log: Result<String, Why>, pod: &str) -> Result<(), Denied> {
 }
 
 /// The server that is copied.
-struct Giver<'a> {
+struct SeedDonor<'a> {
     api: &'a Api,
     pod: PodRef,
     datadir: &'a str,
@@ -154,7 +154,7 @@ struct Giver<'a> {
     source_file: String,
 }
 
-impl Giver<'_> {
+impl SeedDonor<'_> {
     fn script(&self, settings: &[(&str, &str)], call: &str) -> String {
         in_pod::script(
             self.api,
@@ -173,7 +173,7 @@ impl Giver<'_> {
         let to = PodRef { namespace: namespace.to_owned(), name: taker.name.clone(), container: CONTAINER.to_owned() };
         let ip = taker.ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", taker.name)))?;
         if let Some(follows) = follows {
-            hand_over(self.api, &to, self.datadir, follows).await?;
+            write_source_file(self.api, &to, self.datadir, follows).await?;
         }
         let script = self.script(&[("to", &way_to(&ip))], "give");
         match run(self.api, &self.pod, script.as_bytes(), HelperKind::Seed.lifetime()).await {
@@ -185,7 +185,7 @@ impl Giver<'_> {
 }
 
 /// Writes the file to the directory of the copy, before the copy arrives. The size is sent first: older exec protocols cannot close stdin.
-async fn hand_over(api: &Api, to: &PodRef, datadir: &str, follows: &Follows) -> Result<(), Why> {
+async fn write_source_file(api: &Api, to: &PodRef, datadir: &str, follows: &Follows) -> Result<(), Why> {
     let seed = format!("{datadir}/.kubectl-mariadb-seed");
     let mut script = in_pod::settings(&[("seed", &seed), ("size", &follows.file().len().to_string())]).into_bytes();
     script.extend_from_slice(

@@ -16,7 +16,7 @@ const CONVERSION: Duration = Duration::from_secs(1800);
 /// (error 1205): before this program stops waiting, so that it does not take effect later.
 pub(super) const BRIEFLY: &str = "SET SESSION lock_wait_timeout = 3";
 /// How long such a statement may still take effect after its response was lost.
-pub(super) const CLOSES: Duration = Duration::from_secs(3);
+pub(super) const READ_ONLY_DELAY: Duration = Duration::from_secs(3);
 /// The time limit for a connection and a few statements.
 const OPENING: Duration = Duration::from_secs(20);
 

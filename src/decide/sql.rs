@@ -166,7 +166,7 @@ pub fn choose(seen: &Snapshot, on: &On, effect: SqlEffect) -> Result<ServerChoic
 /// # Errors
 /// There is none.
 pub fn any(seen: &Snapshot) -> Result<(), Failure> {
-    if seen.members.is_empty() { Err(silence(seen)) } else { Ok(()) }
+    if seen.members.is_empty() { Err(too_few_respond(seen)) } else { Ok(()) }
 }
 
 fn named(seen: &Snapshot, name: &str, write: bool) -> Result<ServerChoice, Failure> {
@@ -216,7 +216,7 @@ fn primary(seen: &Snapshot) -> Result<ServerChoice, Failure> {
         Topology::Galera => galera(seen).map(|ordinal| found(ordinal, ChosenRole::Synced)),
         Topology::Single => match answers(seen).next() {
             Some((ordinal, _)) => Ok(found(ordinal, ChosenRole::Single)),
-            None => Err(silence(seen)),
+            None => Err(too_few_respond(seen)),
         },
         Topology::Replication { primary: Primary::Pod(ordinal) } => {
             let writers: Vec<Ordinal> = writers(seen).filter(|writer| *writer != ordinal).collect();
@@ -232,7 +232,7 @@ fn primary(seen: &Snapshot) -> Result<ServerChoice, Failure> {
         }
         Topology::Replication { primary: Primary::Several(pods) } => Err(several(seen, pods)),
         Topology::Independent => Err(several(seen, answers(seen).map(|(ordinal, _)| ordinal))),
-        Topology::Replication { primary: Primary::Unclear } | Topology::Unknown { .. } => Err(silence(seen)),
+        Topology::Replication { primary: Primary::Unclear } | Topology::Unknown { .. } => Err(too_few_respond(seen)),
     }
 }
 
@@ -274,7 +274,7 @@ fn galera(seen: &Snapshot) -> Result<Ordinal, Failure> {
     let is_writable = |ordinal: &&Ordinal| seen.members[*ordinal].server.known().is_ok_and(|server| !server.read_only);
     match members.iter().find(is_writable).or(members.first()) {
         Some(first) => Ok(*first),
-        None if answers(seen).count() < seen.members.len() => Err(silence(seen)),
+        None if answers(seen).count() < seen.members.len() => Err(too_few_respond(seen)),
         None => Err(Failure::new(Kind::Other, "no member is Synced in a primary component: the cluster serves no data now")
             .hint("see why with `kubectl mariadb status`; to query a member that responds, name it with --on POD")),
     }
@@ -295,7 +295,7 @@ fn replica(seen: &Snapshot) -> Result<ServerChoice, Failure> {
     let healthy = answers(seen).filter(|(_, server)| !server.channels.is_empty() && server.channels.iter().all(Channel::runs));
     match healthy.min_by_key(|(ordinal, server)| (lag(server), *ordinal)) {
         Some((ordinal, _)) => Ok(ServerChoice { ordinal, role: ChosenRole::Replica }),
-        None if answers(seen).count() < seen.members.len() => Err(silence(seen)),
+        None if answers(seen).count() < seen.members.len() => Err(too_few_respond(seen)),
         None => Err(Failure::new(Kind::Other, "no server is a replica whose threads run")
             .hint("see why with `kubectl mariadb status`; to query any server, name it with --on POD")),
     }
@@ -309,7 +309,7 @@ fn several(seen: &Snapshot, pods: impl IntoIterator<Item = Ordinal>) -> Failure 
 }
 
 /// The failure if too few servers respond to choose one.
-fn silence(seen: &Snapshot) -> Failure {
+fn too_few_respond(seen: &Snapshot) -> Failure {
     let unresponsive = seen.members.iter().find_map(|(ordinal, member)| Some((*ordinal, member.server.known().err()?)));
     match unresponsive {
         Some((ordinal, why)) => {

@@ -1,6 +1,6 @@
 //! `failover`: the primary is down, and a replica is promoted.
 
-use super::handover::{second_leads, stands};
+use super::primary_move::{second_leads, stands};
 use super::upgrade::one_line;
 use super::*;
 use crate::support::world::{ExecState, Node, Pod, Sql};
@@ -32,18 +32,18 @@ async fn the_replica_that_has_received_most_takes_over_with_the_clients() {
 #[tokio::test]
 async fn a_primary_that_hangs_is_fenced_and_comes_back_as_a_replica() {
     let world = second_leads(true);
-    world.lock().cluster("db").member(1).sql = Sql::Silent;
+    world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
     assert!(one_line(&run.stderr).contains("delete the pod db-1 with a grace period of 1 s"), "{}", run.stderr);
-    assert_eq!(stands(&world), super::handover::with(super::upgrade::OLD, 0), "{}", run.stderr);
+    assert_eq!(stands(&world), super::primary_move::with(super::upgrade::OLD, 0), "{}", run.stderr);
 }
 
 /// Two servers: once one is promoted, no other server knows the replication account.
 #[tokio::test]
 async fn of_two_servers_the_old_primary_comes_back_as_a_replica_too() {
     let world = World::with([Cluster::replication("shop", "db", 2).controlled(true).led_by(1)]);
-    world.lock().cluster("db").member(1).sql = Sql::Silent;
+    world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
     assert_eq!(source_of(&world, 1), Some(0), "{}{}", run.stdout, run.stderr);
@@ -80,7 +80,7 @@ async fn an_old_primary_that_returns_late_is_made_a_replica_unless_it_has_rows_o
         let attach = ["switchover", "db", "--to", "db-0", "-y"];
         let run = played(&server, &attach, if own == 0 { 0 } else { 5 }).await;
         if own == 0 {
-            assert_eq!(stands(&world), super::handover::with(super::upgrade::OLD, 0), "{}", run.stderr);
+            assert_eq!(stands(&world), super::primary_move::with(super::upgrade::OLD, 0), "{}", run.stderr);
             let again = played(&server, &attach, 0).await;
             assert!(again.stdout.starts_with("db-0 is the primary of db already"), "{}", again.stdout);
         } else {
@@ -101,11 +101,11 @@ async fn nothing_that_was_received_is_lost() {
         let replication = cluster.as_replication();
         [0, 2].into_iter().for_each(|ordinal| replication.stop_thread(ordinal));
         replication.write(1, 5);
-        cluster.member(1).sql = Sql::Silent;
+        cluster.member(1).sql = Sql::Unresponsive;
     }
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
-    assert_eq!(stands(&world), super::handover::with(super::upgrade::OLD, 0), "{}", run.stderr);
+    assert_eq!(stands(&world), super::primary_move::with(super::upgrade::OLD, 0), "{}", run.stderr);
     assert_eq!(world.lock().cluster("db").as_replication().variables(0)["gtid_binlog_pos"], "0-101-12");
 }
 
@@ -113,7 +113,7 @@ async fn nothing_that_was_received_is_lost() {
 #[tokio::test]
 async fn a_replica_that_receives_more_before_the_fence_is_promoted_instead() {
     let world = second_leads(true);
-    world.lock().cluster("db").member(1).sql = Sql::Silent;
+    world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
     let shared = world.clone();
     let server = Server::start(move |request| {
         let is_fence = request.method == "DELETE" && unfinished(&shared);
@@ -138,7 +138,7 @@ async fn a_replica_that_receives_more_before_the_fence_is_promoted_instead() {
 
 #[tokio::test]
 async fn errant_transactions_are_saved_completely_or_not_at_all() {
-    let (world, folder) = (crate::rights::diverged(), tempfile::tempdir().unwrap());
+    let (world, folder) = (crate::permissions::diverged(), tempfile::tempdir().unwrap());
     let (server, file) = (world.serve().await, folder.path().join("errant.sql"));
     let save = async |pod, exit| played(&server, &["backup", "errant", pod, "--to", file.to_str().unwrap()], exit).await;
     assert!(one_line(&save("db-1", 0).await.stdout).contains("no file was created"));

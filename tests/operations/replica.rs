@@ -3,7 +3,7 @@
 
 use futures::stream::{self, StreamExt as _};
 
-use super::handover::{second_leads, stands, with};
+use super::primary_move::{second_leads, stands, with};
 use super::upgrade::{OLD, one_line};
 use super::*;
 use crate::support::cuts::{AT_ONCE, points};

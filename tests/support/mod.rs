@@ -3,9 +3,9 @@
 pub mod bucket;
 pub mod cuts;
 pub mod log;
+pub mod permission;
 pub mod program;
 pub mod proxy;
-pub mod right;
 pub mod server;
 pub mod streams;
 pub mod terminal;

@@ -17,9 +17,9 @@ use crate::decide::operation::action::{Action, Checks};
 use crate::decide::operation::bootstrap::bootstrap_name;
 use crate::decide::operation::decide;
 use crate::decide::operation::gates::is_joining;
-use crate::decide::operation::handover::{AWAITED, needs_logs};
 use crate::decide::operation::journal::{Operation, Outcome};
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::primary_move::{AWAITED, needs_logs};
 use crate::decide::operation::task::Task;
 use crate::failure::{Failure, Kind};
 use crate::model::fact::Why;
@@ -29,7 +29,7 @@ use crate::observe::{self, Depth};
 use crate::process::Pace;
 
 use super::journal::Held;
-use super::server::CLOSES;
+use super::server::READ_ONLY_DELAY;
 use progress::{Conclusion, StepProgress, apart};
 use steps::{ATTEMPTS, begin, leave, unwritten};
 
@@ -218,7 +218,7 @@ impl Run<'_> {
             return Ok(());
         }
         if let Some(Err(why)) = progress.first.as_ref().map(|first| operation.confirmed(first, seen)) {
-            let moves = operation.task.own().is_some_and(|own| own.handover().is_some());
+            let moves = operation.task.own().is_some_and(|own| own.primary_move().is_some());
             let too_long = moves && progress.since.elapsed() >= AWAITED;
             return self.wait(held, progress, seen, &why, too_long, tell).await;
         }
@@ -340,8 +340,8 @@ impl Run<'_> {
             let steps = operation.called_off(&seen);
             closed = operation.left_closed(&seen);
             // A statement whose response was lost may still wait for a locked table.
-            let closing = matches!(operation.begun.last(), Some(last) if !last.done && matches!(last.act, Action::Close { .. } | Action::Seal { .. }));
-            let awaited = closing && began.elapsed() < CLOSES.min(self.pace.patience);
+            let closing = matches!(operation.begun.last(), Some(last) if !last.done && matches!(last.act, Action::MakeReadOnly { .. } | Action::Seal { .. }));
+            let awaited = closing && began.elapsed() < READ_ONLY_DELAY.min(self.pace.patience);
             if (steps.is_empty() && !awaited) || attempts == ATTEMPTS {
                 break;
             }

@@ -9,7 +9,7 @@ use crate::api::writes::Denied;
 use crate::carry_out::act::Hands;
 use crate::carry_out::helper::Helpers;
 use crate::carry_out::journal::{Held, Unwritten};
-use crate::decide::operation::action::{Action, Checks, Handover};
+use crate::decide::operation::action::{Action, Checks, PrimaryMove};
 use crate::decide::operation::journal::{Journal, Outcome};
 use crate::decide::operation::learned::Learned;
 use crate::decide::operation::plan::{Plan, Step};
@@ -41,10 +41,10 @@ impl Run<'_> {
             return Ok(());
         }
         let acted = match at_once {
-            Some(handover) if matches!(step.act, Action::Close { .. }) => {
-                Box::pin(self.switch(held, seen, plan, &handover, tell)).await?
+            Some(primary_move) if matches!(step.act, Action::MakeReadOnly { .. }) => {
+                Box::pin(self.switch(held, seen, plan, &primary_move, tell)).await?
             }
-            Some(handover) => Box::pin(self.replace(held, seen, plan, &handover, tell)).await?,
+            Some(primary_move) => Box::pin(self.replace(held, seen, plan, &primary_move, tell)).await?,
             None => {
                 let hands = self.hands(held);
                 self.beating(held, Box::pin(hands.act(&step.act, seen, false))).await?
@@ -145,7 +145,7 @@ impl Run<'_> {
             Denied::Forbidden(_) => false,
             // During each attempt, clients wait with it for the locked table.
             Denied::Refused(words)
-                if matches!(step.act, Action::Close { .. } | Action::Seal { .. }) && words.starts_with(LOCKED) =>
+                if matches!(step.act, Action::MakeReadOnly { .. } | Action::Seal { .. }) && words.starts_with(LOCKED) =>
             {
                 false
             }
@@ -191,19 +191,20 @@ impl Run<'_> {
 }
 
 /// The switchover, if no client can write from this step on until another server is promoted.
-fn moved_at_once(held: &Held<'_>, seen: &Snapshot, plan: &Plan, step: &Step) -> Option<Handover> {
+fn moved_at_once(held: &Held<'_>, seen: &Snapshot, plan: &Plan, step: &Step) -> Option<PrimaryMove> {
     let operation = held.journal.current.as_ref().filter(|operation| !operation.aborting)?;
-    let begins = |handover: &&Handover| match step.act {
-        Action::Close { ordinal } | Action::Fence { ordinal } => ordinal == handover.from,
+    let begins = |primary_move: &&PrimaryMove| match step.act {
+        Action::MakeReadOnly { ordinal } | Action::Fence { ordinal } => ordinal == primary_move.from,
         // A promotion that was interrupted may have ended the replication already: it is only repeated.
         Action::Lead { .. } | Action::Promote { .. } => {
-            operation.goal.is_urgent() && !handover.promoting && !responds(seen, handover.from)
+            operation.goal.is_urgent() && !primary_move.promoting && !responds(seen, primary_move.from)
         }
         _ => false,
     };
-    let handover = operation.task.own()?.handover().filter(begins)?;
-    let promotes = plan.steps.iter().any(|step| matches!(step.act, Action::Promote { ordinal, .. } if ordinal == handover.to));
-    promotes.then(|| handover.clone())
+    let primary_move = operation.task.own()?.primary_move().filter(begins)?;
+    let promotes =
+        plan.steps.iter().any(|step| matches!(step.act, Action::Promote { ordinal, .. } if ordinal == primary_move.to));
+    promotes.then(|| primary_move.clone())
 }
 
 pub(super) fn responds(seen: &Snapshot, ordinal: Ordinal) -> bool {

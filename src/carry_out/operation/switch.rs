@@ -1,6 +1,6 @@
 //! Keeps the time short in which no client can write. From the moment when the old primary becomes read-only, or its pod is deleted, until
 //! the new one is promoted, only connections are used that were opened before, and the cluster is not checked. The changes are those of
-//! [`crate::decide::operation::handover`], so that its steps can continue wherever this stops.
+//! [`crate::decide::operation::primary_move`], so that its steps can continue wherever this stops.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,8 +15,8 @@ use crate::carry_out::events::disable;
 use crate::carry_out::follow::{FollowStatements, promotion};
 use crate::carry_out::journal::Held;
 use crate::carry_out::relay_log;
-use crate::carry_out::server::{BRIEFLY, CLOSES, Connection};
-use crate::decide::operation::action::{Action, Handover, SemiSyncWait};
+use crate::carry_out::server::{BRIEFLY, Connection, READ_ONLY_DELAY};
+use crate::decide::operation::action::{Action, PrimaryMove, SemiSyncWait};
 use crate::decide::operation::formation::server;
 use crate::decide::operation::journal::Operation;
 use crate::decide::operation::learned::Learned;
@@ -59,15 +59,15 @@ impl Run<'_> {
         held: &mut Held<'_>,
         seen: &Snapshot,
         plan: &Plan,
-        handover: &Handover,
+        primary_move: &PrimaryMove,
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<Result<Learned, Denied>, OperationEnd> {
         let hands = self.hands(held);
-        let mut servers = match SwitchConnections::open(&hands, seen, handover, |ordinal| !handover.is_away(seen, ordinal)).await
-        {
-            Ok(servers) => servers,
-            Err(denied) => return Ok(Err(denied)),
-        };
+        let mut servers =
+            match SwitchConnections::open(&hands, seen, primary_move, |ordinal| !primary_move.is_away(seen, ordinal)).await {
+                Ok(servers) => servers,
+                Err(denied) => return Ok(Err(denied)),
+            };
         if let Err(denied) = servers.is_idle(seen).await {
             return Ok(Err(denied));
         }
@@ -75,7 +75,7 @@ impl Run<'_> {
         if let Err(denied) = servers.close().await {
             return Ok(Err(denied));
         }
-        let followed = timeout(3 * FOLLOWS, servers.follow(&hands, seen, handover)).await;
+        let followed = timeout(3 * FOLLOWS, servers.follow(&hands, seen, primary_move)).await;
         if !matches!(followed, Ok(true)) {
             return Ok(Ok(Learned::default()));
         }
@@ -94,11 +94,11 @@ impl Run<'_> {
         held: &mut Held<'_>,
         seen: &Snapshot,
         plan: &Plan,
-        handover: &Handover,
+        primary_move: &PrimaryMove,
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<Result<Learned, Denied>, OperationEnd> {
         let hands = self.hands(held);
-        let responds = |ordinal: Ordinal| ordinal != handover.from && responds(seen, ordinal);
+        let responds = |ordinal: Ordinal| ordinal != primary_move.from && responds(seen, ordinal);
         let fence = plan.steps.first().filter(|step| matches!(step.act, Action::Fence { .. }));
         let fencing = async {
             match fence {
@@ -106,8 +106,8 @@ impl Run<'_> {
                 None => Ok(()),
             }
         };
-        let opening = SwitchConnections::open(&hands, seen, handover, responds);
-        let all = async { tokio::join!(Box::pin(fencing), opening, hands.keep_source(seen, handover.to)) };
+        let opening = SwitchConnections::open(&hands, seen, primary_move, responds);
+        let all = async { tokio::join!(Box::pin(fencing), opening, hands.keep_source(seen, primary_move.to)) };
         let (fenced, servers, kept) = self.beating(held, all).await?;
         if let Err(denied) = fenced {
             return Ok(Err(denied));
@@ -117,16 +117,18 @@ impl Run<'_> {
             Err(denied) => return Ok(Err(denied)),
         };
         // Only now the old primary is certain to send nothing more. The next check waits for the relay log, or elects another replica.
-        if timeout(2 * FOLLOWS, servers.has_all(seen, handover)).await != Ok(Some(true)) {
-            let pod = seen.pod_name(handover.to);
+        if timeout(2 * FOLLOWS, servers.has_all(seen, primary_move)).await != Ok(Some(true)) {
+            let pod = seen.pod_name(primary_move.to);
             return Ok(Err(Denied::Busy(format!("{pod} has not yet applied everything that the replicas have received"))));
         }
         // Clients first: if the old primary starts again now, they do not reach it.
-        let services = match handover.unled(seen) {
+        let services = match primary_move.unled(seen) {
             Ok(services) => services,
             Err(why) => return Ok(Err(Denied::Lost(why))),
         };
-        if let Err(denied) = hands.lead(seen, &services, handover.label.as_ref(), (handover.from, handover.to), false).await {
+        if let Err(denied) =
+            hands.lead(seen, &services, primary_move.label.as_ref(), (primary_move.from, primary_move.to), false).await
+        {
             return Ok(Err(denied));
         }
         if let Some(Operation { task: Task::Switchover(own), .. }) = &mut held.journal.current {
@@ -175,14 +177,15 @@ impl SwitchConnections {
     async fn open(
         hands: &Hands<'_>,
         seen: &Snapshot,
-        handover: &Handover,
+        primary_move: &PrimaryMove,
         which: impl Fn(Ordinal) -> bool,
     ) -> Result<Self, Denied> {
-        let (old, new) = (handover.from, handover.to);
+        let (old, new) = (primary_move.from, primary_move.to);
         let all = seen.expected().map(|(ordinal, _)| ordinal).filter(|ordinal| which(*ordinal));
         let ready = all.map(async |ordinal| {
-            let following =
-                async { if handover.attaches(ordinal) { hands.following(seen, ordinal, new).await.map(Some) } else { Ok(None) } };
+            let following = async {
+                if primary_move.attaches(ordinal) { hands.following(seen, ordinal, new).await.map(Some) } else { Ok(None) }
+            };
             let (connection, following) = tokio::try_join!(hands.connect_to_channel(seen, ordinal), following)?;
             Ok::<_, Denied>((ordinal, connection, following))
         });
@@ -191,7 +194,7 @@ impl SwitchConnections {
             connections.insert(ordinal, connection);
             followings.extend(following.map(|following| (ordinal, following)));
         }
-        Ok(Self { old, new, semi_sync: handover.semi_sync, connections, followings })
+        Ok(Self { old, new, semi_sync: primary_move.semi_sync, connections, followings })
     }
 
     async fn tell(&mut self, ordinal: Ordinal, statements: &[impl AsRef<str>]) -> Result<(), Denied> {
@@ -222,7 +225,7 @@ impl SwitchConnections {
             disable(connection).await;
             release(connection).await
         };
-        match timeout(CLOSES + FOLLOWS, closing).await {
+        match timeout(READ_ONLY_DELAY + FOLLOWS, closing).await {
             Ok(closed) => closed,
             Err(_) => Err(Denied::Lost("no response to `SET GLOBAL read_only = ON`".to_owned())),
         }
@@ -239,18 +242,19 @@ impl SwitchConnections {
     }
 
     /// Whether all others have applied everything and replicate from the new primary, also the old one, and the Services select it.
-    async fn follow(&mut self, hands: &Hands<'_>, seen: &Snapshot, handover: &Handover) -> bool {
+    async fn follow(&mut self, hands: &Hands<'_>, seen: &Snapshot, primary_move: &PrimaryMove) -> bool {
         let Some(had) = self.position().await else { return false };
         let applied = format!("SELECT MASTER_GTID_WAIT('{had}', {})", FOLLOWS.as_secs());
-        if !self.all_say(|ordinal| handover.awaits(seen, ordinal), &applied, "0").await {
+        if !self.all_say(|ordinal| primary_move.awaits(seen, ordinal), &applied, "0").await {
             return false;
         }
-        let led = hands.lead(seen, &handover.services, handover.label.as_ref(), (handover.from, handover.to), false);
+        let led =
+            hands.lead(seen, &primary_move.services, primary_move.label.as_ref(), (primary_move.from, primary_move.to), false);
         if tokio::try_join!(self.told_to_follow(), led).is_err() {
             return false;
         }
         let until = Instant::now() + FOLLOWS;
-        while !self.all_say(|ordinal| handover.attaches(ordinal), REPLICATES, "ON").await {
+        while !self.all_say(|ordinal| primary_move.attaches(ordinal), REPLICATES, "ON").await {
             if Instant::now() >= until {
                 return false;
             }
@@ -266,10 +270,10 @@ impl SwitchConnections {
     }
 
     /// Whether no replica has received more than the new primary, except for accepted losses. `None`: a server did not say.
-    async fn has_most(&mut self, seen: &Snapshot, handover: &Handover) -> Option<bool> {
+    async fn has_most(&mut self, seen: &Snapshot, primary_move: &PrimaryMove) -> Option<bool> {
         let position = self.channel(self.new).await?.gtid_io_pos.furthest(&server(seen, self.new)?.gtid.slave_pos);
         let counts = |ordinal: &Ordinal| {
-            *ordinal != handover.to && !handover.forfeited.contains(ordinal) && upstream(seen, *ordinal).is_some()
+            *ordinal != primary_move.to && !primary_move.forfeited.contains(ordinal) && upstream(seen, *ordinal).is_some()
         };
         for ordinal in self.connections.keys().copied().filter(counts).collect::<Vec<_>>() {
             if !surplus(server(seen, ordinal)?, &self.channel(ordinal).await?.gtid_io_pos, &position).is_empty() {
@@ -280,8 +284,8 @@ impl SwitchConnections {
     }
 
     /// Whether the new primary has applied everything that any replica has received. `None`: a server did not say.
-    async fn has_all(&mut self, seen: &Snapshot, handover: &Handover) -> Option<bool> {
-        Some(self.has_most(seen, handover).await? && relay_log::apply(self.connections.get_mut(&self.new)?).await.ok()?)
+    async fn has_all(&mut self, seen: &Snapshot, primary_move: &PrimaryMove) -> Option<bool> {
+        Some(self.has_most(seen, primary_move).await? && relay_log::apply(self.connections.get_mut(&self.new)?).await.ok()?)
     }
 
     /// Makes all others replicate from the new primary.

@@ -58,7 +58,7 @@ pub struct Rollout {
 /// A primary that is being replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Handover {
+pub struct PrimaryMove {
     pub from: Ordinal,
     pub to: Ordinal,
     /// The Services that select only the primary, and will select the new one.
@@ -168,15 +168,22 @@ pub enum Action {
     /// Evicts a pod: a PodDisruptionBudget may refuse it (safety B9).
     Evict { ordinal: Ordinal },
     /// Makes a server read-only: the old primary of a switchover, or a replica of mariadb-operator.
-    Close { ordinal: Ordinal },
+    #[serde(rename = "close")]
+    MakeReadOnly { ordinal: Ordinal },
     /// Converts the system tables of one server to its version.
     Convert { ordinal: Ordinal },
     /// Makes a primary writable again.
-    Open { ordinal: Ordinal },
+    #[serde(rename = "open")]
+    MakeWritable { ordinal: Ordinal },
     /// Checks that the replication account is known, and notes in the journal which server is to replace the primary.
-    HandOver { handover: Handover },
+    #[serde(rename = "handOver")]
+    BeginPrimaryMove {
+        #[serde(rename = "handover")]
+        primary_move: PrimaryMove,
+    },
     /// Has the scheduled events of `from` run on the new primary, and notes in the journal that no switchover is under way.
-    HandedOver {
+    #[serde(rename = "handedOver")]
+    FinishPrimaryMove {
         ordinal: Ordinal,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from: Option<Ordinal>,
@@ -289,16 +296,20 @@ impl Action {
             | Self::Discard { .. }
             | Self::MovePrimary { .. } => HELPER,
             Self::Form { .. } | Self::Reset { .. } => Nature { repeatable: true, ..HELPER },
-            Self::Unflag { .. } | Self::Close { .. } | Self::Acknowledge { .. } | Self::Seal { read_only: true, .. } => STATEMENT,
+            Self::Unflag { .. } | Self::MakeReadOnly { .. } | Self::Acknowledge { .. } | Self::Seal { read_only: true, .. } => {
+                STATEMENT
+            }
             // It does no more than a replica does by itself.
             Self::Apply { .. } => Nature { changes: false, ..STATEMENT },
             Self::Convert { .. } => Nature { kept: true, ..STATEMENT },
             Self::Drain { .. } => Nature { checks: Checks::Two, kept: true, ..STATEMENT },
-            Self::Open { .. } | Self::Follow { .. } | Self::Promote { .. } | Self::Seal { read_only: false, .. } => AWAITED,
+            Self::MakeWritable { .. } | Self::Follow { .. } | Self::Promote { .. } | Self::Seal { read_only: false, .. } => {
+                AWAITED
+            }
             Self::Lead { .. } => Nature { tested: true, repeatable: false, ..AWAITED },
             Self::Record { .. } | Self::Elect { .. } | Self::Hold { .. } | Self::BeginAgain { .. } | Self::Load { .. } => NOTE,
-            Self::Forget | Self::HandedOver { .. } => Nature { checks: Checks::One, ..NOTE },
-            Self::HandOver { .. } => Nature { checks: Checks::One, changes: false, ..NOTE },
+            Self::Forget | Self::FinishPrimaryMove { .. } => Nature { checks: Checks::One, ..NOTE },
+            Self::BeginPrimaryMove { .. } => Nature { checks: Checks::One, changes: false, ..NOTE },
             Self::Save { .. } => Nature { checks: Checks::Two, changes: false, ..NOTE },
         }
     }
@@ -352,7 +363,7 @@ impl Action {
 
     /// Whether it makes a server read-only, directly or through mariadb-operator.
     #[must_use]
-    pub const fn closes(&self) -> bool {
-        matches!(self, Self::Close { .. } | Self::Seal { read_only: true, .. } | Self::MovePrimary { .. })
+    pub const fn makes_read_only(&self) -> bool {
+        matches!(self, Self::MakeReadOnly { .. } | Self::Seal { read_only: true, .. } | Self::MovePrimary { .. })
     }
 }

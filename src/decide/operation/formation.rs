@@ -215,7 +215,7 @@ impl Formation {
                 || follows(seen, ordinal, primary).is_err()
                 || keeps_up(seen, ordinal, LAG).is_err()
         };
-        (!seen.expected().filter(other).any(apart)).then(|| open(seen, primary))
+        (!seen.expected().filter(other).any(apart)).then(|| make_writable(seen, primary))
     }
 
     /// Corrects what the restart of a pod or a switchover has left: the same for an upgrade and a restart.
@@ -233,7 +233,7 @@ impl Formation {
             return None;
         }
         let files = seen.members.get(&primary)?.files.known().ok();
-        (files.and_then(|disk| disk.starts_read_only) != Some(false)).then(|| open(seen, primary))
+        (files.and_then(|disk| disk.starts_read_only) != Some(false)).then(|| make_writable(seen, primary))
     }
 }
 
@@ -255,10 +255,10 @@ fn alone(seen: &Snapshot, verb: &str) -> Refusal {
 }
 
 /// Makes a primary writable again.
-pub fn open(seen: &Snapshot, primary: Ordinal) -> Step {
+pub fn make_writable(seen: &Snapshot, primary: Ordinal) -> Step {
     let pod = seen.pod_name(primary);
     let say = format!("make {pod} writable again: its configuration starts it read-only, and all others still replicate from it");
-    Step::new(format!("open {pod}"), say, Action::Open { ordinal: primary })
+    Step::new(format!("open {pod}"), say, Action::MakeWritable { ordinal: primary })
 }
 
 pub fn server(seen: &Snapshot, ordinal: Ordinal) -> Option<&Server> {

@@ -213,10 +213,10 @@ impl Guide<'_> {
     fn rest(&mut self, operation: &Operation) {
         let (seen, set) = (self.seen, &self.seen.objects.stateful_set);
         let name = seen.target.name.as_str();
-        if let Some(handover) = operation.task.own().and_then(Procedure::handover)
+        if let Some(primary_move) = operation.task.own().and_then(Procedure::primary_move)
             && operation.left_closed(seen).is_some()
         {
-            let open = if handover.promoting { handover.to } else { handover.from };
+            let open = if primary_move.promoting { primary_move.to } else { primary_move.from };
             self.plugin(&["sql", name, "--on", &seen.pod_name(open), "--write", "-e", "SET GLOBAL read_only=OFF"]);
         }
         if let Some((_, to)) = operation.begun.iter().find_map(|step| step.act.rollout()) {

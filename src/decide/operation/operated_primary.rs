@@ -64,7 +64,7 @@ impl Formation {
             .find(|ordinal| stands && *ordinal != primary && restarted(ordinal) && is_writable(ordinal))?;
         let pod = seen.pod_name(ordinal);
         let say = format!("make {pod} read-only: it is a replica, and mariadb-operator has not done that since its restart");
-        Some(Step { unasked: true, ..Step::new(format!("close {pod}"), say, Action::Close { ordinal }) })
+        Some(Step { unasked: true, ..Step::new(format!("close {pod}"), say, Action::MakeReadOnly { ordinal }) })
     }
 }
 

@@ -14,9 +14,9 @@ use crate::model::topology::{Primary, Topology};
 
 use super::custody::{Autoscaler, Custody};
 use super::goal::{Effect, Goal};
-use super::handover;
 use super::operator::view;
 use super::plan::Refusal;
+use super::primary_move;
 
 /// A check lists the pods of the ordinals below this, in the range of the StatefulSet or not: a pod above it that is still stopping would
 /// not be seen.
@@ -78,7 +78,7 @@ fn pointed_back(request: &PreflightRequest, seen: &Snapshot, custody: &Custody) 
     if !request.moves_clients || custody.gitops_paused || view(seen).is_some() {
         return None;
     }
-    let mut selecting = handover::services(seen).ok()?;
+    let mut selecting = primary_move::services(seen).ok()?;
     if let Topology::Replication { primary: Primary::Pod(primary) } = Topology::of(seen) {
         selecting.retain(|ordinal, _| *ordinal == primary);
     }

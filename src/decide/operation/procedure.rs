@@ -6,7 +6,7 @@ use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::action::{Action, Handover};
+use super::action::{Action, PrimaryMove};
 use super::learned::Learned;
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Step};
@@ -41,21 +41,21 @@ pub trait Procedure {
 
     /// The steps that let clients write again if the command ends early.
     fn called_off(&self, seen: &Snapshot, begun: &[Begun]) -> Vec<Step> {
-        self.handover().map(|handover| handover.called_off(seen, begun)).unwrap_or_default()
+        self.primary_move().map(|primary_move| primary_move.called_off(seen, begun)).unwrap_or_default()
     }
 
     /// The warning if the command ends and no server was seen to be writable.
     fn left_closed(&self, seen: &Snapshot, begun: &[Begun]) -> Option<String> {
-        self.handover()?.closed(seen, begun)
+        self.primary_move()?.closed(seen, begun)
     }
 
     /// Whether clients cannot write during a part of the operation.
     fn holds_writes(&self) -> bool {
-        self.handover().is_some()
+        self.primary_move().is_some()
     }
 
     /// The primary that is being moved.
-    fn handover(&self) -> Option<&Handover> {
+    fn primary_move(&self) -> Option<&PrimaryMove> {
         None
     }
 

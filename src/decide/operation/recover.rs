@@ -88,7 +88,7 @@ pub(super) fn decide(seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         None if memo.bootstrapped => Decision::Go(Plan { steps: begin_again(memo, None), ..Plan::default() }),
         None => {
             let election = election(seen, memo);
-            Decision::Go(Plan { steps: found(seen, memo, bootstrap_node, now, &election), ..Plan::default() })
+            Decision::Go(Plan { steps: bootstrap_steps(seen, memo, bootstrap_node, now, &election), ..Plan::default() })
         }
     })
 }
@@ -177,7 +177,7 @@ fn before(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
                 );
                 let elect =
                     Step::new(format!("elect {}", seen.pod_name(bootstrap_node.ordinal)), say, Action::Elect { bootstrap_node });
-                let steps = std::iter::once(elect).chain(found(seen, memo, bootstrap_node, now, &election)).collect();
+                let steps = std::iter::once(elect).chain(bootstrap_steps(seen, memo, bootstrap_node, now, &election)).collect();
                 Decision::Go(Plan { steps, losses: loss.into_iter().collect(), ..Plan::default() })
             }
         });
@@ -190,7 +190,7 @@ fn before(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
             let bootstrap_node = BootstrapNode { ordinal: *ordinal, state_uuid: at.uuid };
             let act = Action::Elect { bootstrap_node };
             steps.push(Step::new(format!("elect {}", seen.pod_name(*ordinal)), told(seen, *ordinal, &election), act));
-            steps.extend(found(seen, memo, bootstrap_node, now, &election));
+            steps.extend(bootstrap_steps(seen, memo, bootstrap_node, now, &election));
             let notes = vec![
                 "If innodb_flush_log_at_trx_commit was not 1, a server that was killed may lack up to one second of the transactions \
                  that it acknowledged. No file shows that."
@@ -306,7 +306,7 @@ pub(super) fn reading(ordinals: Vec<Ordinal>) -> [Step; 2] {
 }
 
 /// Every step from the election to the whole cluster.
-fn found(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range, election: &Election) -> Vec<Step> {
+fn bootstrap_steps(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range, election: &Election) -> Vec<Step> {
     let mut steps = Vec::new();
     let at = election.candidates[&bootstrap_node.ordinal].at();
     let behind = |ordinal: Ordinal| election.candidates[&ordinal].at().map(|at| at.seqno) < at.map(|at| at.seqno);

@@ -17,7 +17,7 @@ use crate::model::topology::{Primary, Topology};
 use super::action::Action;
 use super::beginning::Beginning;
 use super::departure::heeded;
-use super::formation::{BACK, Formation, does_not_start, lead_to, open as open_again, server};
+use super::formation::{BACK, Formation, does_not_start, lead_to, make_writable, server};
 use super::gates::{bootstrapped_apart, changed_outside, wait};
 use super::learned::Learned;
 use super::memo::Memo;
@@ -216,7 +216,7 @@ fn reopened(seen: &Snapshot, primary: Ordinal) -> Decision {
     match server(seen, primary) {
         None => wait(format!("{} does not respond yet", seen.pod_name(primary)), BACK),
         Some(server) if server.channels.is_empty() => {
-            Decision::Go(Plan { steps: vec![open_again(seen, primary)], ..Plan::default() })
+            Decision::Go(Plan { steps: vec![make_writable(seen, primary)], ..Plan::default() })
         }
         Some(_) => Decision::Done,
     }

@@ -113,7 +113,7 @@ fn at_rest(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Ran
                 Action::Inspect { ordinals: vec![bootstrap_node.ordinal] },
             ));
         }
-        Some(found) if memo.stopped_at.as_ref().is_some_and(|stopped| may_found(found, stopped)) => {}
+        Some(found) if memo.stopped_at.as_ref().is_some_and(|stopped| may_bootstrap(found, stopped)) => {}
         // The server of the bootstrap pod has changed them.
         Some(_) if memo.bootstrapped => {
             return Decision::Go(Plan { steps: begin_again(memo, None), ..Plan::default() });
@@ -140,6 +140,6 @@ fn files_changed(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, fo
 }
 
 /// Whether the files are as the stop left them; or ahead, if only this member ran since and shut down gracefully.
-fn may_found(found: &Closed, stopped: &Closed) -> bool {
+fn may_bootstrap(found: &Closed, stopped: &Closed) -> bool {
     found.safe_to_bootstrap && !found.unclean && found.state_uuid == stopped.state_uuid && found.seqno >= stopped.seqno
 }

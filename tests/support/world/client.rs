@@ -85,7 +85,7 @@ pub async fn run(world: Shared, mut exec: Exec, cluster: String, ordinal: u32, s
             exec.stderr(format!("{words}\n")).await;
             return exec.exit(1).await;
         }
-        Sql::Silent => return exec.silence().await,
+        Sql::Unresponsive => return exec.silence().await,
         Sql::NoClient => {
             exec.stderr("noclient\n").await;
             return exec.exit(127).await;

@@ -171,7 +171,7 @@ pub enum Sql {
     Wants(&'static str),
     /// The client's error line.
     Refuses(&'static str),
-    Silent,
+    Unresponsive,
     NoClient,
 }
 

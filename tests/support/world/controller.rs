@@ -123,7 +123,7 @@ impl Cluster {
         match bootstrap_node.state {
             State::Starting => {
                 bootstrap_node.state = if fails { State::Ended } else { State::Running };
-                self.as_galera().found(ordinal, !fails);
+                self.as_galera().bootstrap(ordinal, !fails);
             }
             State::Leaving => {
                 self.controller.bootstrap_node = None;
@@ -168,7 +168,7 @@ impl Cluster {
             if self.controller.stray == Some(ordinal) {
                 self.as_galera().cut(&[&[], &[ordinal]]);
                 self.as_galera().mark_safe(ordinal);
-                self.as_galera().found(ordinal, true);
+                self.as_galera().bootstrap(ordinal, true);
             } else {
                 self.start_server(ordinal);
             }
@@ -207,7 +207,7 @@ impl Cluster {
                 self.make(ordinal);
                 let member = self.member(ordinal);
                 // The process that hung was in the previous pod.
-                if member.sql == Sql::Silent {
+                if member.sql == Sql::Unresponsive {
                     member.sql = Sql::Answers;
                 }
                 member.pod = if room { CREATING } else { Pod::Pending("0/3 nodes are available: 3 Insufficient memory.") };
@@ -430,7 +430,7 @@ fn create(world: &mut World, namespace: &str, mut object: Value) -> Answer {
     object["metadata"]["namespace"] = json!(namespace);
     object["metadata"]["creationTimestamp"] = json!("2026-01-02T04:00:00Z");
     object["metadata"]["uid"] = json!(format!("uid-{name}"));
-    cluster.controller.bootstrap_node_fails |= cluster.founds_nothing(&object);
+    cluster.controller.bootstrap_node_fails |= cluster.fails_to_bootstrap(&object);
     cluster.controller.bootstrap_node = Some(BootstrapNode { ordinal, object: object.clone(), state: State::Starting });
     Answer::Json(object)
 }

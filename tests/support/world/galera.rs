@@ -170,7 +170,7 @@ impl Galera {
         let gcomm = self.next_gcomm();
         if std::mem::take(&mut self.node(ordinal).forms_alone) {
             self.mark_safe(ordinal);
-            return self.found(ordinal, true);
+            return self.bootstrap(ordinal, true);
         }
         let node = self.node(ordinal);
         node.running = true;
@@ -190,12 +190,12 @@ impl Galera {
 
     /// Starts a member with `--wsrep-new-cluster`: it is a Primary component alone, with the history it had. Galera refuses
     /// where the last clean stop was not the last one of the group, and the position is lost with the attempt.
-    pub fn found(&mut self, ordinal: u32, lives: bool) {
+    pub fn bootstrap(&mut self, ordinal: u32, keeps_running: bool) {
         let gcomm = self.next_gcomm();
         let node = self.node(ordinal);
         let safe = node.grastate.safe;
         node.grastate = Grastate { history: node.history, seqno: None, safe: false };
-        if !safe || !lives {
+        if !safe || !keeps_running {
             return;
         }
         (node.running, node.gcomm, node.gvwstate) = (true, gcomm, true);

@@ -109,7 +109,7 @@ impl Cluster {
 
     /// Whether no cluster can be bootstrapped in this pod: the container runtime cannot start it, or its server does not read the
     /// option for it.
-    pub(super) fn founds_nothing(&self, pod: &Value) -> bool {
+    pub(super) fn fails_to_bootstrap(&self, pod: &Value) -> bool {
         let deaf = |habits: &Habits| habits.mix.program == Program::OwnDefaults;
         cannot_start(&pod["spec"]).is_some() || self.habits.as_ref().is_some_and(deaf)
     }

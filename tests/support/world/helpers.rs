@@ -66,8 +66,8 @@ impl Helpers {
     /// The pods of all Jobs. `given`: the ordinals that have got a copy.
     pub fn pods(&self, namespace: Option<&str>, given: &BTreeSet<u32>) -> Vec<Value> {
         // The Job controller deletes the pod of a Job whose deadline has passed.
-        let lives = |job: &Value| job["status"]["conditions"][0]["status"] != "True";
-        let here = |job: &&Value| lives(job) && namespace.is_none_or(|namespace| job["metadata"]["namespace"] == namespace);
+        let is_active = |job: &Value| job["status"]["conditions"][0]["status"] != "True";
+        let here = |job: &&Value| is_active(job) && namespace.is_none_or(|namespace| job["metadata"]["namespace"] == namespace);
         self.jobs.values().filter(here).map(|job| self.pod(job, given)).collect()
     }
 

@@ -85,7 +85,7 @@ pub enum Node {
     Ready,
     NotReady,
     /// Its kubelet has stopped reporting.
-    Silent,
+    Unresponsive,
 }
 
 /// A world that a server and a test share.

@@ -266,7 +266,7 @@ impl Node {
         let (status, reason) = match self {
             Self::Ready => ("True", "KubeletReady"),
             Self::NotReady => ("False", "KubeletNotReady"),
-            Self::Silent => ("Unknown", "NodeStatusUnknown"),
+            Self::Unresponsive => ("Unknown", "NodeStatusUnknown"),
         };
         json!({
             "metadata": {

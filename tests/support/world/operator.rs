@@ -198,7 +198,7 @@ impl Cluster {
             operator.status["galeraRecovery"] = json!({ "bootstrap": { "pod": pod, "time": SINCE } });
             self.as_galera().kill(&[chosen]);
             self.as_galera().mark_safe(chosen);
-            self.as_galera().found(chosen, true);
+            self.as_galera().bootstrap(chosen, true);
         } else if let Some(other) =
             all.clone().find(|ordinal| !self.as_galera().serves(*ordinal)).filter(|_| denies && !lost && running)
         {

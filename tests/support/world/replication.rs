@@ -13,7 +13,7 @@ pub struct Replication {
     /// What happens to a replica, once, while the primary becomes read-only.
     pub behind: Option<Behind>,
     /// The highest number of servers that were writable at once.
-    pub most_open: usize,
+    pub most_writable: usize,
     /// How long the last server that an operator promoted waited for a replica then.
     pub waited_ms: Option<u64>,
 }
@@ -116,7 +116,7 @@ impl Replication {
             (ordinal, server)
         });
         let servers = servers.collect();
-        let mut replication = Self { servers, behind: None, most_open: 0, waited_ms: None };
+        let mut replication = Self { servers, behind: None, most_writable: 0, waited_ms: None };
         if let Some(primary) = primary {
             replication.write(primary, 7);
         }

@@ -98,7 +98,7 @@ fn asked(cluster: &Cluster, ordinal: u32, given: &str) -> (Option<String>, (Stri
         }
         Sql::Answers | Sql::Wants(_) => (Some(answers(cluster, ordinal)), ("sql-end client".to_owned(), "exit 0".to_owned())),
         Sql::Refuses(words) => refused(words),
-        Sql::Silent => (Some(String::new()), ("sql-end client".to_owned(), "exit 124".to_owned())),
+        Sql::Unresponsive => (Some(String::new()), ("sql-end client".to_owned(), "exit 124".to_owned())),
         Sql::NoClient => (None, ("sql-end noclient".to_owned(), String::new())),
     }
 }

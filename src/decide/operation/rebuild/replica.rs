@@ -6,16 +6,16 @@ use serde::{Deserialize, Serialize};
 use crate::decide::errant::primary_for;
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::taken;
-use crate::decide::operation::action::{Action, Handover};
+use crate::decide::operation::action::{Action, PrimaryMove};
 use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::{BACK, LAG, keeps_up, server};
 use crate::decide::operation::gates::wait;
-use crate::decide::operation::handover::{Following, following, incomplete};
 use crate::decide::operation::learned::Learned;
 use crate::decide::operation::memo::Memo;
 use crate::decide::operation::operator::view;
 use crate::decide::operation::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
 use crate::decide::operation::preflight::rolling_out;
+use crate::decide::operation::primary_move::{Following, following, incomplete};
 use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::scale::{gives, no_template};
 use crate::decide::rules::primary::{REPLICA_STAYS, STRAYED};
@@ -399,12 +399,12 @@ fn started(seen: &Snapshot, renewed: &Renewed) -> Decision {
     let unasked = |step: Step| Decision::Go(Plan { steps: vec![Step { unasked: true, ..step }], ..Plan::default() });
     if !replica.read_only {
         let say = format!("make {pod} read-only: it is a replica, but its configuration does not set read_only");
-        return unasked(Step::new(format!("close {pod}"), say, Action::Close { ordinal }));
+        return unasked(Step::new(format!("close {pod}"), say, Action::MakeReadOnly { ordinal }));
     }
     match following(seen, ordinal, primary) {
         Following::No => {
-            let handover = Handover { promoting: true, ..Handover::new(ordinal, primary) };
-            unasked(handover.follow(seen, vec![ordinal]))
+            let primary_move = PrimaryMove { promoting: true, ..PrimaryMove::new(ordinal, primary) };
+            unasked(primary_move.follow(seen, vec![ordinal]))
         }
         Following::Waits(why) => wait(why, BACK),
         Following::Yes => match keeps_up(seen, ordinal, LAG) {

@@ -215,7 +215,7 @@ pub fn newest(seen: &Snapshot, memo: &Memo, seeding: &Seeding, now: Range) -> Op
     let open = !replica.read_only && !replica.channels.is_empty() && seeding.formation.primary() != Some(newest);
     open.then(|| {
         let say = format!("make {name} read-only: it is a replica, but its configuration does not set read_only");
-        let step = Step { unasked: true, ..Step::new(format!("close {name}"), say, Action::Close { ordinal: newest }) };
+        let step = Step { unasked: true, ..Step::new(format!("close {name}"), say, Action::MakeReadOnly { ordinal: newest }) };
         Decision::Go(Plan { steps: vec![step], ..Plan::default() })
     })
 }

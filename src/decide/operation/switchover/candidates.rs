@@ -1,11 +1,11 @@
 //! Which replica becomes the primary.
 
-use crate::decide::operation::action::Handover;
+use crate::decide::operation::action::PrimaryMove;
 use crate::decide::operation::formation::{lag, server};
 use crate::decide::operation::goal::Goal;
-use crate::decide::operation::handover::{PromotionObstacle, away, incomplete, remedies, written_alone};
 use crate::decide::operation::operator::view;
 use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::primary_move::{PromotionObstacle, away, incomplete, remedies, written_alone};
 use crate::decide::rules::primary::CANNOT_LEAD;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -38,10 +38,15 @@ pub fn choose(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>, asked: &Promo
 /// The switchover from one server to the other. `external`: the user moves the clients.
 ///
 /// # Errors
-/// As [`Handover::of`].
-pub fn planned(seen: &Snapshot, from: Ordinal, to: Ordinal, external: bool) -> Result<Result<Handover, PromotionObstacle>, Why> {
+/// As [`PrimaryMove::of`].
+pub fn planned(
+    seen: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    external: bool,
+) -> Result<Result<PrimaryMove, PromotionObstacle>, Why> {
     let away = away(seen, from, Some(to));
-    if external { Ok(Handover::without_services(seen, from, to, away)) } else { Handover::of(seen, from, to, away) }
+    if external { Ok(PrimaryMove::without_services(seen, from, to, away)) } else { PrimaryMove::of(seen, from, to, away) }
 }
 
 /// The closest one first.

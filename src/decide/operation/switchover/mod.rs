@@ -1,6 +1,6 @@
 //! `switchover`: another server becomes the primary, as planned, and its clients come with it. No acknowledged row is lost.
 //!
-//! A plain replicating set is moved server by server ([`super::handover`]). mariadb-operator moves the primary of its clusters itself,
+//! A plain replicating set is moved server by server ([`super::primary_move`]). mariadb-operator moves the primary of its clusters itself,
 //! told by their object ([`operated`]). Every member of a Galera cluster is writable, so only the clients move ([`writer`]). If the
 //! server that is asked for is the primary already, those that do not replicate from it are told to ([`strays`]).
 
@@ -25,16 +25,16 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use super::action::{Action, Handover};
+use super::action::{Action, PrimaryMove};
 use super::beginning::Beginning;
 use super::formation::{Formation, server};
 use super::gates::{AGREE, wait};
 use super::goal::Goal;
-use super::handover::{AWAITED, away, away_note, routing, written_alone};
 use super::learned::Learned;
 use super::memo::Memo;
 use super::operator::view;
 use super::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
+use super::primary_move::{AWAITED, away, away_note, routing, written_alone};
 use super::procedure::{Inquiry, Procedure};
 use refusals::{cannot, elsewhere, no_role};
 
@@ -72,8 +72,8 @@ pub struct Switchover {
     pub to: Ordinal,
     pub way: SwitchoverMethod,
     /// The switchover between the servers of a plain StatefulSet, once it has begun.
-    #[serde(default)]
-    pub handover: Option<Handover>,
+    #[serde(default, rename = "handover")]
+    pub primary_move: Option<PrimaryMove>,
     /// The new server is the primary, or mariadb-operator was told to promote it.
     #[serde(default)]
     pub moved: bool,
@@ -118,7 +118,7 @@ pub struct FailedPrimary {
     /// It responded, but no replica could connect to it.
     #[serde(default)]
     pub isolated: bool,
-    /// The replicas that were left as they are ([`Handover::detached`]).
+    /// The replicas that were left as they are ([`PrimaryMove::detached`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub detached: Vec<(Ordinal, String)>,
     /// Another replica than the confirmed one had received most in the end.
@@ -231,7 +231,7 @@ impl Switchover {
             from,
             to,
             way,
-            handover: None,
+            primary_move: None,
             moved: false,
             away: BTreeSet::new(),
             unwritable_ms: None,
@@ -303,8 +303,8 @@ impl Procedure for Switchover {
     }
 
     fn confirmed(&self, first: &Snapshot, second: &Snapshot, aborting: bool) -> Result<(), String> {
-        match &self.handover {
-            Some(handover) if !aborting => handover.is_confirmed(first, second),
+        match &self.primary_move {
+            Some(primary_move) if !aborting => primary_move.is_confirmed(first, second),
             // The old primary has every transaction, and depends on no other server.
             _ => Ok(()),
         }
@@ -314,8 +314,8 @@ impl Procedure for Switchover {
         operated::called_off(seen, self).filter(|_| matches!(self.way, SwitchoverMethod::Operator { .. }))
     }
 
-    fn handover(&self) -> Option<&Handover> {
-        self.handover.as_ref()
+    fn primary_move(&self) -> Option<&PrimaryMove> {
+        self.primary_move.as_ref()
     }
 
     fn asks(&self, seen: &Snapshot) -> Vec<Inquiry> {
@@ -336,7 +336,7 @@ impl Procedure for Switchover {
 
     fn begins(&mut self, step: &Step, at: Timestamp) {
         if let Action::Promote { ordinal, .. } = step.act {
-            self.handover.iter_mut().for_each(|handover| handover.begins_to_promote(ordinal));
+            self.primary_move.iter_mut().for_each(|primary_move| primary_move.begins_to_promote(ordinal));
             self.promoted.get_or_insert(at);
         }
     }
@@ -348,15 +348,15 @@ impl Procedure for Switchover {
         match act {
             Action::MovePrimary { to } => self.moved = *to == self.to,
             Action::Drain { .. } => self.drain.iter_mut().for_each(|drain| drain.done = true),
-            Action::HandOver { handover } => {
+            Action::BeginPrimaryMove { primary_move } => {
                 if let Some(failed) = &mut self.failed {
-                    (failed.reelected, failed.detached) = (true, handover.detached.clone());
+                    (failed.reelected, failed.detached) = (true, primary_move.detached.clone());
                 }
-                (self.to, self.handover) = (handover.to, Some(handover.clone()));
+                (self.to, self.primary_move) = (primary_move.to, Some(primary_move.clone()));
             }
-            Action::HandedOver { ordinal, .. } => {
+            Action::FinishPrimaryMove { ordinal, .. } => {
                 self.moved = *ordinal == self.to;
-                self.away = self.handover.take().map(|handover| handover.away).unwrap_or_default();
+                self.away = self.primary_move.take().map(|primary_move| primary_move.away).unwrap_or_default();
             }
             _ => {}
         }
@@ -383,8 +383,8 @@ fn decide(seen: &Snapshot, switchover: &Switchover) -> Result<Decision, Why> {
         let whole = whole.and_then(|()| routing::reached(seen, switchover.to));
         return Ok(whole.map_or_else(|why| wait(why, AGREE), |()| Decision::Done));
     }
-    if let Some(handover) = &switchover.handover {
-        return Ok(match handover.left(seen) {
+    if let Some(primary_move) = &switchover.primary_move {
+        return Ok(match primary_move.left(seen) {
             Ok(steps) => Decision::Go(Plan { steps, ..Plan::default() }),
             Err(why) => wait(why, AWAITED),
         });
@@ -392,11 +392,11 @@ fn decide(seen: &Snapshot, switchover: &Switchover) -> Result<Decision, Why> {
     let (from, to) = (switchover.from, switchover.to);
     Ok(match candidates::planned(seen, from, to, external)? {
         Err(obstacle) => Decision::Refuse(cannot(seen, Goal::Switchover, (from, to), &obstacle)),
-        Ok(handover) => match handover.left(seen) {
+        Ok(primary_move) => match primary_move.left(seen) {
             Err(why) => wait(why, AWAITED),
             Ok(left) => {
-                let steps = std::iter::once(handover.begun(seen)).chain(left).collect();
-                let notes = [handover.note(seen)].into_iter().chain(away_note(seen, from, to, &handover.away)).collect();
+                let steps = std::iter::once(primary_move.begun(seen)).chain(left).collect();
+                let notes = [primary_move.note(seen)].into_iter().chain(away_note(seen, from, to, &primary_move.away)).collect();
                 Decision::Go(Plan { steps, notes, ..Plan::default() })
             }
         },
@@ -412,8 +412,8 @@ fn back(seen: &Snapshot, switchover: &Switchover, begun: &[Begun]) -> Decision {
         SwitchoverMethod::Strays => return Decision::Done,
         SwitchoverMethod::Servers { .. } => {}
     }
-    let Some(handover) = &switchover.handover else { return Decision::Done };
-    match handover.taken_back(seen, begun) {
+    let Some(primary_move) = &switchover.primary_move else { return Decision::Done };
+    match primary_move.taken_back(seen, begun) {
         Err(why) => wait(why, AWAITED),
         Ok(steps) if steps.is_empty() => Decision::Done,
         Ok(steps) => Decision::Go(Plan { steps, ..Plan::default() }),

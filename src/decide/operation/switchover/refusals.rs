@@ -2,9 +2,9 @@
 
 use crate::decide::operation::formation::server;
 use crate::decide::operation::goal::Goal;
-use crate::decide::operation::handover::{PromotionObstacle, remedies};
 use crate::decide::operation::operator::view;
 use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::primary_move::{PromotionObstacle, remedies};
 use crate::decide::operation::writable::starts_writable;
 use crate::decide::rules::operations::{CHANGED_OUTSIDE, NOT_THIS_KIND, OPENS_ITSELF};
 use crate::decide::rules::primary as rules;

@@ -1,8 +1,8 @@
 //! What the user sees of each server before another one becomes the primary.
 
 use crate::decide::operation::formation::server;
-use crate::decide::operation::handover::{PromotionObstacle, cannot_lead};
 use crate::decide::operation::plan::{Refusal, Scorecard};
+use crate::decide::operation::primary_move::{PromotionObstacle, cannot_lead};
 use crate::decide::rules::primary::PRIMARY_BUSY;
 use crate::model::activity::Activity;
 use crate::model::fact::Fact;

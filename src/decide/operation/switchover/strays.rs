@@ -1,12 +1,12 @@
 //! Servers that respond and do not replicate from the primary: an old primary that is back after a failover, or a replica that still
 //! follows another server. The primary stays where it is, and they are told to replicate from it.
 
-use crate::decide::operation::action::{Action, Handover};
+use crate::decide::operation::action::{Action, PrimaryMove};
 use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::server;
 use crate::decide::operation::gates::wait;
-use crate::decide::operation::handover::{AWAITED, Following, cannot_attach, following, services};
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::primary_move::{AWAITED, Following, cannot_attach, following, services};
 use crate::decide::rules::primary::STRAYED;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -92,24 +92,24 @@ pub fn arrived(seen: &Snapshot, primary: Ordinal) -> Result<(), String> {
 pub fn steps(seen: &Snapshot, primary: Ordinal, detached: &[(Ordinal, String)]) -> Result<Vec<Step>, String> {
     let mut strays = strays(seen, primary);
     strays.retain(|stray| detached.iter().all(|(ordinal, _)| *ordinal != stray.ordinal));
-    let open = strays.iter().filter(|stray| server(seen, stray.ordinal).is_some_and(|server| !server.read_only));
-    let mut steps: Vec<Step> = open.map(|stray| close(seen, stray.ordinal, primary)).collect();
+    let writable = strays.iter().filter(|stray| server(seen, stray.ordinal).is_some_and(|server| !server.read_only));
+    let mut steps: Vec<Step> = writable.map(|stray| make_read_only(seen, stray.ordinal, primary)).collect();
     let follows: Vec<Ordinal> = strays.iter().filter(|stray| stray.own.is_none()).map(|stray| stray.ordinal).collect();
     let mut leading = services(seen).map_err(|why| format!("the Services could not be read: {why}"))?;
-    let handover = |from: Ordinal, services: Vec<String>| Handover {
+    let primary_move = |from: Ordinal, services: Vec<String>| PrimaryMove {
         promoting: true,
-        ..Handover::new(from, primary).moving(seen, services)
+        ..PrimaryMove::new(from, primary).moving(seen, services)
     };
     if let Some(first) = follows.first() {
-        steps.push(handover(*first, Vec::new()).follow(seen, follows.clone()));
+        steps.push(primary_move(*first, Vec::new()).follow(seen, follows.clone()));
     }
     for Stray { ordinal, .. } in strays {
-        steps.extend(handover(ordinal, leading.remove(&ordinal).unwrap_or_default()).lead(seen)?);
+        steps.extend(primary_move(ordinal, leading.remove(&ordinal).unwrap_or_default()).lead(seen)?);
     }
     Ok(steps)
 }
 
-fn close(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Step {
+fn make_read_only(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Step {
     let (pod, primary) = (seen.pod_name(ordinal), seen.pod_name(primary));
-    Step::new(format!("close {pod}"), format!("make {pod} read-only: {primary} is the primary"), Action::Close { ordinal })
+    Step::new(format!("close {pod}"), format!("make {pod} read-only: {primary} is the primary"), Action::MakeReadOnly { ordinal })
 }

@@ -22,16 +22,16 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
 
-use super::action::{Action, Handover, Range, Rollout};
+use super::action::{Action, PrimaryMove, Range, Rollout};
 use super::beginning::Beginning;
 use super::departure::heeded;
 use super::formation::{Formation, server};
 use super::gates::{bootstrapped_apart, unobserved_change, wait};
-use super::handover::AWAITED;
 use super::learned::{Learned, Tried};
 use super::memo::Memo;
 use super::operator::{PASS, is_unread, unread};
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
+use super::primary_move::AWAITED;
 use super::procedure::{Inquiry, Procedure};
 
 use pods::{due, image_of, is_new, replaced, unstarted};
@@ -66,8 +66,8 @@ pub struct Upgrade {
     #[serde(default)]
     pub revision: Option<String>,
     /// The switchover in progress. Until it is complete, `formation` has the old primary.
-    #[serde(default)]
-    pub handover: Option<Handover>,
+    #[serde(default, rename = "handover")]
+    pub primary_move: Option<PrimaryMove>,
     /// Every state of the StatefulSet that this operation may have written, like `ranges` of the memo.
     pub rollouts: Vec<Rollout>,
     /// Members whose system tables were converted.
@@ -156,7 +156,7 @@ pub(super) fn begin(asked: &UpgradeRequest, seen: &Snapshot) -> Result<Beginning
         before,
         tried: None,
         revision: None,
-        handover: None,
+        primary_move: None,
         converted: BTreeSet::new(),
     };
     // The tag is sufficient for a refusal. Before anything is changed, the server in the image is asked.
@@ -207,12 +207,12 @@ impl Procedure for Upgrade {
     }
 
     fn confirmed(&self, first: &Snapshot, second: &Snapshot, aborting: bool) -> Result<(), String> {
-        match &self.handover {
+        match &self.primary_move {
             // The old primary has every transaction, and depends on no other server.
             Some(_) if aborting => return Ok(()),
             // Its steps are not those of the formation any more.
-            Some(handover) if handover.has_promoted(second) => return Ok(()),
-            Some(handover) => handover.is_confirmed(first, second)?,
+            Some(primary_move) if primary_move.has_promoted(second) => return Ok(()),
+            Some(primary_move) => primary_move.is_confirmed(first, second)?,
             None => {}
         }
         self.formation.confirmed(first, second)
@@ -225,8 +225,8 @@ impl Procedure for Upgrade {
         Some(Step::new(format!("settle at partition {}", to.partition), say, Action::Rollout { from, to, revision }))
     }
 
-    fn handover(&self) -> Option<&Handover> {
-        self.handover.as_ref()
+    fn primary_move(&self) -> Option<&PrimaryMove> {
+        self.primary_move.as_ref()
     }
 
     fn measures_stops(&self) -> bool {
@@ -239,7 +239,9 @@ impl Procedure for Upgrade {
 
     fn begins(&mut self, step: &Step, _at: Timestamp) {
         match &step.act {
-            Action::Promote { ordinal, .. } => self.handover.iter_mut().for_each(|handover| handover.begins_to_promote(*ordinal)),
+            Action::Promote { ordinal, .. } => {
+                self.primary_move.iter_mut().for_each(|primary_move| primary_move.begins_to_promote(*ordinal));
+            }
             Action::Rollout { from, to, revision } => {
                 self.rollouts = vec![from.clone(), to.clone()];
                 self.revision.clone_from(revision);
@@ -252,10 +254,10 @@ impl Procedure for Upgrade {
         match act {
             Action::Rollout { to, .. } => self.rollouts = vec![to.clone()],
             Action::Try { .. } => self.tried.clone_from(&learned.tried),
-            Action::HandOver { handover } => self.handover = Some(handover.clone()),
+            Action::BeginPrimaryMove { primary_move } => self.primary_move = Some(primary_move.clone()),
             Action::MovePrimary { to: primary } => self.formation = Formation::Replication { primary: *primary, writable: true },
-            Action::HandedOver { ordinal: primary, .. } => {
-                self.handover = None;
+            Action::FinishPrimaryMove { ordinal: primary, .. } => {
+                self.primary_move = None;
                 self.formation = Formation::Replication { primary: *primary, writable: true };
             }
             Action::Convert { ordinal } => drop(self.converted.insert(*ordinal)),
@@ -302,8 +304,8 @@ fn decide(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result<Decision, W
     if let Some(refusal) = bootstrapped_apart(seen, |ordinal| restarted.contains(ordinal)) {
         return Ok(Decision::Refuse(refusal));
     }
-    let handover = upgrade.handover.clone();
-    let way = UpgradePlanner { seen, upgrade, aim: &upgrade.to, open: open.clone(), restarted, forth: true, handover };
+    let primary_move = upgrade.primary_move.clone();
+    let way = UpgradePlanner { seen, upgrade, aim: &upgrade.to, open: open.clone(), restarted, forth: true, primary_move };
     let decision = way.advance(steps);
     Ok(heeded(seen, memo, decision, &open))
 }
@@ -314,8 +316,8 @@ fn back(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade, begun: &[Begun]) -> Dec
         return unread();
     }
     // Whatever state the StatefulSet is in: clients must have a primary.
-    if let Some(handover) = &upgrade.handover {
-        match handover.taken_back(seen, begun) {
+    if let Some(primary_move) = &upgrade.primary_move {
+        match primary_move.taken_back(seen, begun) {
             Err(why) => return wait(why, AWAITED),
             Ok(steps) if !steps.is_empty() => return Decision::Go(Plan { steps, ..Plan::default() }),
             Ok(_) => {}
@@ -341,7 +343,8 @@ fn back(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade, begun: &[Begun]) -> Dec
     // Pods that still have the new image, and those that have the old one again.
     let went_back = |ordinal: &Ordinal| begun.iter().any(|step| step.back && step.id == way::replaces(seen, *ordinal));
     let restarted = set.wanted().filter(|ordinal| open.contains(ordinal) || went_back(ordinal)).collect();
-    let way = UpgradePlanner { seen, upgrade, aim: &upgrade.from, open: open.clone(), restarted, forth: false, handover: None };
+    let way =
+        UpgradePlanner { seen, upgrade, aim: &upgrade.from, open: open.clone(), restarted, forth: false, primary_move: None };
     let decision = way.advance(Vec::new());
     heeded(seen, memo, decision, &open)
 }

@@ -115,7 +115,7 @@ pub fn unwell(seen: &Snapshot) -> Option<Refusal> {
 
 /// The switchover that a plain StatefulSet needs before the first pod is replaced: from the primary to the lowest ordinal. A primary must
 /// not be newer than its replicas, and the highest ordinal is replaced first (safety D3).
-pub fn handed_over(seen: &Snapshot, primary: Ordinal, open: &[Ordinal]) -> Option<(Ordinal, Ordinal)> {
+pub fn required_switchover(seen: &Snapshot, primary: Ordinal, open: &[Ordinal]) -> Option<(Ordinal, Ordinal)> {
     let lowest = seen.objects.stateful_set.wanted().next().filter(|lowest| *lowest != primary)?;
     let older = |ordinal: Ordinal| ordinal < primary && (open.contains(&ordinal) || !is_new(seen, ordinal));
     let needed = view(seen).is_none() && open.contains(&primary) && seen.objects.stateful_set.wanted().any(older);

@@ -43,7 +43,7 @@ fn upgrade(before: [&str; 3], to: &str) -> Upgrade {
         before,
         tried: Some(Tried::Version(version(to))),
         revision: None,
-        handover: None,
+        primary_move: None,
         rollouts: vec![rollout("db:old", 0)],
         converted: BTreeSet::new(),
     }

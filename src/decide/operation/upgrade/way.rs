@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::decide::operation::action::{Action, Handover, Rollout};
+use crate::decide::operation::action::{Action, PrimaryMove, Rollout};
 use crate::decide::operation::formation::{BACK, Formation, does_not_start, server};
 use crate::decide::operation::gates::{AGREE, LEAVE, wait};
-use crate::decide::operation::handover::{AWAITED, PromotionObstacle};
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
+use crate::decide::operation::primary_move::{AWAITED, PromotionObstacle};
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -26,15 +26,15 @@ pub struct UpgradePlanner<'a> {
     pub restarted: BTreeSet<Ordinal>,
     pub forth: bool,
     /// The switchover in progress.
-    pub handover: Option<Handover>,
+    pub primary_move: Option<PrimaryMove>,
 }
 
 impl UpgradePlanner<'_> {
     /// The remaining steps, after `steps`.
     pub fn advance(&self, mut steps: Vec<Step>) -> Decision {
-        if let Some(handover) = &self.handover {
-            return match handover.left(self.seen) {
-                Ok(left) => self.after(handover, [steps, left].concat()),
+        if let Some(primary_move) = &self.primary_move {
+            return match primary_move.left(self.seen) {
+                Ok(left) => self.after(primary_move, [steps, left].concat()),
                 Err(why) => wait(why, AWAITED),
             };
         }
@@ -48,21 +48,21 @@ impl UpgradePlanner<'_> {
             return wait(why, BACK);
         }
         let primary = upgrade.formation.primary().filter(|_| self.forth);
-        let Some((from, to)) = primary.and_then(|primary| pods::handed_over(seen, primary, &self.open)) else {
+        let Some((from, to)) = primary.and_then(|primary| pods::required_switchover(seen, primary, &self.open)) else {
             return self.replace_all(steps);
         };
         if let Some(broken) = broken.first() {
             return Decision::Refuse(self.mend_first(*broken, from));
         }
-        match Handover::of(seen, from, to, BTreeSet::new()) {
+        match PrimaryMove::of(seen, from, to, BTreeSet::new()) {
             Err(why) => wait(why.to_string(), AGREE),
             Ok(Err(obstacle)) => Decision::Refuse(not_last(seen, from, to, &obstacle)),
-            Ok(Ok(handover)) => match handover.left(seen) {
+            Ok(Ok(primary_move)) => match primary_move.left(seen) {
                 Err(why) => wait(why, AGREE),
                 Ok(left) => {
-                    steps.push(handover.begun(seen));
+                    steps.push(primary_move.begun(seen));
                     steps.extend(left);
-                    self.after(&handover, steps)
+                    self.after(&primary_move, steps)
                 }
             },
         }
@@ -82,13 +82,14 @@ impl UpgradePlanner<'_> {
     }
 
     /// The remaining steps after the switchover.
-    fn after(&self, handover: &Handover, steps: Vec<Step>) -> Decision {
-        let formation = Formation::Replication { primary: handover.to, writable: true };
+    fn after(&self, primary_move: &PrimaryMove, steps: Vec<Step>) -> Decision {
+        let formation = Formation::Replication { primary: primary_move.to, writable: true };
         let upgrade = &Upgrade { formation, ..self.upgrade.clone() };
-        let way = UpgradePlanner { upgrade, open: self.open.clone(), restarted: self.restarted.clone(), handover: None, ..*self };
+        let way =
+            UpgradePlanner { upgrade, open: self.open.clone(), restarted: self.restarted.clone(), primary_move: None, ..*self };
         match way.replace_all(steps) {
             Decision::Go(mut plan) => {
-                plan.notes.push(handover.note(self.seen));
+                plan.notes.push(primary_move.note(self.seen));
                 Decision::Go(plan)
             }
             other => other,

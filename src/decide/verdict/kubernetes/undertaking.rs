@@ -10,7 +10,7 @@ use crate::model::undertaking::Unfinished;
 use super::{before, seconds};
 
 /// Seconds without a heartbeat after which an operation was probably interrupted.
-const SILENT: i64 = 60;
+const HEARTBEAT_TIMEOUT: i64 = 60;
 
 /// An unfinished operation.
 pub(super) fn unfinished(scene: &Scene) -> Option<Finding> {
@@ -59,7 +59,7 @@ fn told(scene: &Scene, begun: &Unfinished) -> String {
 
 fn continued(scene: &Scene, finding: Finding, begun: &Unfinished) -> Finding {
     let (name, unresponsive) = (&scene.seen.target.name, seconds(scene.seen.taken, begun.renewed));
-    if begun.holder.is_some() && unresponsive < SILENT {
+    if begun.holder.is_some() && unresponsive < HEARTBEAT_TIMEOUT {
         return finding
             .seen("last heartbeat", format!("{} s ago", unresponsive.max(0)))
             .plugin(&format!("operation show {name}"));

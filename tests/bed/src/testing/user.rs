@@ -11,35 +11,35 @@ use super::run::output;
 
 /// Verbs on resources of one API group (`""` is the core group).
 #[derive(Clone, Copy, Debug)]
-pub struct Right<'a> {
+pub struct Permission<'a> {
     pub group: &'a str,
     pub resources: &'a [&'a str],
     pub verbs: &'a [&'a str],
 }
 
 /// Everything that `status` reads in a namespace, except exec.
-pub const READER: [Right<'static>; 4] = [
-    Right {
+pub const READER: [Permission<'static>; 4] = [
+    Permission {
         group: "",
         resources: &["pods", "pods/log", "services", "persistentvolumeclaims", "events", "configmaps", "endpoints"],
         verbs: &["get", "list", "watch"],
     },
-    Right { group: "apps", resources: &["statefulsets", "controllerrevisions"], verbs: &["get", "list", "watch"] },
-    Right { group: "policy", resources: &["poddisruptionbudgets"], verbs: &["get", "list", "watch"] },
-    Right { group: "discovery.k8s.io", resources: &["endpointslices"], verbs: &["get", "list", "watch"] },
+    Permission { group: "apps", resources: &["statefulsets", "controllerrevisions"], verbs: &["get", "list", "watch"] },
+    Permission { group: "policy", resources: &["poddisruptionbudgets"], verbs: &["get", "list", "watch"] },
+    Permission { group: "discovery.k8s.io", resources: &["endpointslices"], verbs: &["get", "list", "watch"] },
 ];
 
 /// The permission to run a command in a pod.
-pub const EXEC: Right<'static> = Right { group: "", resources: &["pods/exec"], verbs: &["create", "get"] };
+pub const EXEC: Permission<'static> = Permission { group: "", resources: &["pods/exec"], verbs: &["create", "get"] };
 
 /// Creates a user `name` with these permissions in the cluster's namespace, and a kubeconfig for it in `folder`.
 ///
 /// # Errors
 /// The API server refuses, or the file cannot be written.
-pub fn with_rights(cluster: &Cluster, name: &str, rights: &[Right<'_>], folder: &Path) -> Result<PathBuf> {
-    let rules: Vec<Value> = rights
+pub fn with_permissions(cluster: &Cluster, name: &str, permissions: &[Permission<'_>], folder: &Path) -> Result<PathBuf> {
+    let rules: Vec<Value> = permissions
         .iter()
-        .map(|right| json!({"apiGroups": [right.group], "resources": right.resources, "verbs": right.verbs}))
+        .map(|permission| json!({"apiGroups": [permission.group], "resources": permission.resources, "verbs": permission.verbs}))
         .collect();
     let metadata = json!({"name": name});
     cluster.apply(&[

@@ -14,7 +14,7 @@ use bed::testing::writers::{Acknowledged, Target, Writers};
 use serde_json::json;
 
 use crate::operations::{done, kill_when, says, told};
-use crate::rights::by_the_page;
+use crate::permissions::by_the_page;
 use crate::stage::{Expected, SOON, Stage};
 use crate::upgrade::PATIENT;
 

@@ -78,8 +78,8 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("backup extract pvc/backups/monday --to shop.sql --to-time 2026-12-24T14:31:59Z -D shop", "backup::to_a_second"),
     ("backup errant db-0 --to db-0-errant.sql", "failover::killed"),
     ("sql db --write --file db-0-errant.sql", "failover::killed"),
-    ("suspend db", "rights::roles_of_the_page"),
-    ("unsuspend db", "rights::roles_of_the_page"),
+    ("suspend db", "permissions::roles_of_the_page"),
+    ("unsuspend db", "permissions::roles_of_the_page"),
     ("sql db --on db-1 --write --execute 'SET GLOBAL read_only = OFF'", "switchover::killed"),
 ];
 

@@ -15,8 +15,8 @@ use bed::testing::writers::{Target, Writers};
 use mysql::prelude::Queryable as _;
 
 use crate::operations::{done, says, told};
+use crate::permissions::by_the_page;
 use crate::replica::without_its_own;
-use crate::rights::by_the_page;
 use crate::stage::{SOON, Stage};
 use crate::switchover::primary;
 use crate::upgrade::{PATIENT, led_by};

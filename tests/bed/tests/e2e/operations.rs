@@ -50,8 +50,8 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
         let busy = done(stage, &["stop", "db", "--yes"], 5)?;
         ensure!(says(&busy, "MDB701"), "{}", told(&busy));
         done(stage, &["operation", "resume", "db", "--yes"], 0)?;
-        let founded = |_: &Value, pods: &[String]| pods.iter().any(|pod| pod == "db-0-bootstrap");
-        kill_when(stage, &["start", "db", "--yes"], founded)?;
+        let bootstrapped = |_: &Value, pods: &[String]| pods.iter().any(|pod| pod == "db-0-bootstrap");
+        kill_when(stage, &["start", "db", "--yes"], bootstrapped)?;
         let back = done(stage, &["operation", "abort", "db", "--yes"], 5)?;
         ensure!(says(&back, "MDB718"), "{}", told(&back));
         done(stage, &["operation", "resume", "db", "--yes"], 0).map(drop)

@@ -10,7 +10,7 @@ use bed::testing::writers::{Target, Writers};
 use serde_json::{Value, json};
 
 use crate::operations::{done, says, told};
-use crate::rights::by_the_page;
+use crate::permissions::by_the_page;
 use crate::stage::{Expected, SOON, Stage};
 use crate::switchover::primary;
 use crate::upgrade::{PATIENT, led_by};

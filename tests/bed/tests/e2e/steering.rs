@@ -49,17 +49,17 @@ pub fn chosen(stage: &Stage) -> Result<()> {
     let cut = fall_behind(stage)?;
     outage::kill(stage, &[0, 1, 2])?;
     cut.into_iter().try_for_each(Lasting::heal)?;
-    let (took, founded) = timed(|| run(stage, &["galera", "bootstrap", "db-1", "-y"], 0))?;
-    let said = founded["said"].as_str().unwrap_or_default();
-    ensure!(said.contains("suspend mariadb-operator") && said.contains("use db-1 as the bootstrap node"), "{founded:#}");
+    let (took, bootstrapped) = timed(|| run(stage, &["galera", "bootstrap", "db-1", "-y"], 0))?;
+    let said = bootstrapped["said"].as_str().unwrap_or_default();
+    ensure!(said.contains("suspend mariadb-operator") && said.contains("use db-1 as the bootstrap node"), "{bootstrapped:#}");
     whole(stage, &history)?;
     for ordinal in 0..3 {
         let rows = stage.cluster.sql(ordinal, "SELECT COUNT(*) FROM trial.ahead")?;
-        ensure!(rows.trim() == "20", "db-{ordinal} holds {rows} of 20 rows\n{founded:#}");
+        ensure!(rows.trim() == "20", "db-{ordinal} holds {rows} of 20 rows\n{bootstrapped:#}");
     }
     stage.record(Record {
         fault: "one member cut off and behind, then all killed; the user chooses db-1 (`galera bootstrap`)".to_owned(),
-        did: format!("suspended the operator, founded from db-1, gave it back; {}", founded["message"]),
+        did: format!("suspended the operator, founded from db-1, gave it back; {}", bootstrapped["message"]),
         took: Some(took),
         acknowledged: Some(20),
     })

@@ -13,7 +13,7 @@ use mysql::prelude::Queryable as _;
 use serde_json::{Value, json};
 
 use crate::operations::{begin, done, kill_when, says, told};
-use crate::rights::by_the_page;
+use crate::permissions::by_the_page;
 use crate::stage::{Expected, SOON, Stage};
 use crate::upgrade::{PATIENT, led_by};
 

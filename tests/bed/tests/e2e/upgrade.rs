@@ -13,7 +13,7 @@ use bed::testing::writers::{Target, Writers, Written};
 use serde_json::Value;
 
 use crate::operations::{done, kill_when, says, set, timed, told};
-use crate::rights::by_the_page;
+use crate::permissions::by_the_page;
 use crate::stage::{Expected, SOON, Stage};
 
 /// With this label a Service selects one pod.
@@ -162,7 +162,7 @@ pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
 }
 
 /// The plugin is killed during the switchover, while no client can write: the upgrade is aborted, and then resumed.
-pub fn handover_killed(stage: &Stage) -> Result<()> {
+pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
     let Pair { newest, other } = &stage.images;
     done(stage, &["upgrade", "db", "--image", &other.image, "--yes", PATIENT], 0)?;
     lead_from_db_1(stage)?;

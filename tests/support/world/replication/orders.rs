@@ -20,11 +20,11 @@ impl Replication {
         let moves = self.server(ordinal).channel.as_ref().is_some_and(Channel::moves);
         Some(match text {
             "SET GLOBAL read_only = ON" => {
-                self.close(ordinal);
+                self.make_read_only(ordinal);
                 Ok(())
             }
             "SET GLOBAL read_only = OFF" => {
-                self.open(ordinal);
+                self.make_writable(ordinal);
                 Ok(())
             }
             "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos" | "RESET SLAVE ALL" if moves => Err(RUNS),
@@ -95,7 +95,7 @@ impl Replication {
         Some(vec![if applied >= sequence(position) { "0" } else { "-1" }.to_owned()])
     }
 
-    fn close(&mut self, ordinal: u32) {
+    fn make_read_only(&mut self, ordinal: u32) {
         if let Some(behind) = self.behind.take() {
             self.stop_thread(behind.ordinal);
             let channel = self.server(behind.ordinal).channel.as_mut();
@@ -107,10 +107,10 @@ impl Replication {
         self.server(ordinal).read_only = true;
     }
 
-    fn open(&mut self, ordinal: u32) {
+    fn make_writable(&mut self, ordinal: u32) {
         self.server(ordinal).read_only = false;
-        let open = self.servers.values().filter(|server| server.running && !server.read_only).count();
-        self.most_open = self.most_open.max(open);
+        let writable = self.servers.values().filter(|server| server.running && !server.read_only).count();
+        self.most_writable = self.most_writable.max(writable);
     }
 
     fn change_master(&mut self, ordinal: u32, change: &str, named: impl Fn(&str) -> Option<u32>) {

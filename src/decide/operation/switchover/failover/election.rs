@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::decide::operation::formation::server;
-use crate::decide::operation::handover::{cannot_attach, cannot_lead, remedies, written_alone};
 use crate::decide::operation::plan::{Loss, Refusal};
+use crate::decide::operation::primary_move::{cannot_attach, cannot_lead, remedies, written_alone};
 use crate::decide::rules::primary as rules;
 use crate::model::gtid::{Errant, Gtid, GtidList, GtidState};
 use crate::model::names::Ordinal;

@@ -13,14 +13,14 @@ use std::time::Duration;
 
 use crate::decide::exit::{Standing, standing};
 use crate::decide::finding::Rule;
-use crate::decide::operation::action::{Action, Handover};
+use crate::decide::operation::action::{Action, PrimaryMove};
 use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::{does_not_start, server};
 use crate::decide::operation::gates::wait;
 use crate::decide::operation::goal::Goal;
-use crate::decide::operation::handover::AWAITED;
 use crate::decide::operation::operator::view;
 use crate::decide::operation::plan::{Decision, Loss, Plan, Refusal, Step};
+use crate::decide::operation::primary_move::AWAITED;
 use crate::decide::rules::operations::{NOT_THIS_KIND, OWNED};
 use crate::decide::rules::primary::{CANNOT_LEAD, PRIMARY_RESPONDS, PROMOTION_MAY_LOSE};
 use crate::model::fact::{Obstacle, Why};
@@ -83,8 +83,8 @@ pub fn begin(asked: &FailoverRequest, seen: &Snapshot) -> Result<Beginning<Switc
         Ok(elected) => elected,
         Err(refusal) => return Ok(Beginning::Refuse(refusal)),
     };
-    let handover = match Handover::of_failed(seen, from, to, asked.external)? {
-        Ok(handover) => Handover { detached: detached(seen, from, to), forfeited, ..handover },
+    let primary_move = match PrimaryMove::of_failed(seen, from, to, asked.external)? {
+        Ok(primary_move) => PrimaryMove { detached: detached(seen, from, to), forfeited, ..primary_move },
         Err(obstacle) => return Ok(Beginning::Refuse(cannot(seen, Goal::Failover, (from, to), &obstacle))),
     };
     let failed = Some(FailedPrimary {
@@ -92,11 +92,11 @@ pub fn begin(asked: &FailoverRequest, seen: &Snapshot) -> Result<Beginning<Switc
         node: seen.members.get(&from).and_then(|member| member.pod.as_ref()?.node.clone()),
         isolated,
         losses,
-        detached: handover.detached.clone(),
+        detached: primary_move.detached.clone(),
         ..FailedPrimary::default()
     });
     let way = SwitchoverMethod::Servers { external: asked.external };
-    let switchover = Switchover { handover: Some(handover), failed, ..Switchover::new(from, to, way) };
+    let switchover = Switchover { primary_move: Some(primary_move), failed, ..Switchover::new(from, to, way) };
     Ok(Beginning::of(seen, switchover))
 }
 
@@ -144,14 +144,14 @@ fn responds(seen: &Snapshot, from: Ordinal) -> Option<Refusal> {
 
 pub fn decide(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) -> Result<Decision, Why> {
     let (from, to) = (switchover.from, switchover.to);
-    let Some(handover) = &switchover.handover else { return Ok(returned(seen, switchover, failed)) };
+    let Some(primary_move) = &switchover.primary_move else { return Ok(returned(seen, switchover, failed)) };
     let Some(new) = server(seen, to) else {
         return Ok(wait(format!("{} does not respond", seen.pod_name(to)), AWAITED));
     };
-    if handover.promoting || handover.is_promoted(seen) {
-        return Ok(unasked(handover.ended(seen)));
+    if primary_move.promoting || primary_move.is_promoted(seen) {
+        return Ok(unasked(primary_move.ended(seen)));
     }
-    let mut steps = handover.failed_over(seen);
+    let mut steps = primary_move.failed_over(seen);
     let is_same_pod = uid(seen, from) == failed.pod;
     if is_same_pod {
         if let Some(refusal) = responds(seen, from).filter(|_| !(failed.isolated && is_isolated(seen, from))) {
@@ -162,12 +162,12 @@ pub fn decide(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) 
         }
     } else if server(seen, from).is_some() {
         // It is back before another server was promoted, with all its data: the failover continues as a switchover, without loss.
-        return Ok(handover.left(seen).map_or_else(|why| wait(why, APPLIES), |steps| unasked(Ok(steps))));
+        return Ok(primary_move.left(seen).map_or_else(|why| wait(why, APPLIES), |steps| unasked(Ok(steps))));
     } else if let Some(refusal) = may_run_on(seen, from, failed.node.as_ref(), "operation resume")? {
         // A pod that was deleted by force leaves its server running.
         return Ok(Decision::Refuse(refusal));
     }
-    if let Some(replica) = unread(seen, from).find(|ordinal| !handover.forfeited.contains(ordinal)) {
+    if let Some(replica) = unread(seen, from).find(|ordinal| !primary_move.forfeited.contains(ordinal)) {
         let why = format!(
             "{} does not respond, and may have received more; a new `failover` can accept that loss",
             seen.pod_name(replica)
@@ -177,7 +177,7 @@ pub fn decide(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) 
     let position = attainable(seen, to, new);
     if is_same_pod && must_be_fenced(seen, from) {
         steps.insert(0, fence(seen, from));
-    } else if let Some(decision) = reelection(seen, handover) {
+    } else if let Some(decision) = reelection(seen, primary_move) {
         return Ok(decision);
     } else if !new.gtid.slave_pos.covers(&position) {
         // A step of its own: once the promotion is in the journal, nothing is waited for.
@@ -189,7 +189,7 @@ pub fn decide(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) 
         let why = format!("{} cannot apply what it has received: {} {}", seen.pod_name(to), error.code, error.text);
         return Ok(begin_again(seen, &CANNOT_LEAD, why));
     }
-    let notes = notes(seen, handover, &position);
+    let notes = notes(seen, primary_move, &position);
     Ok(if failed.reelected {
         unasked(Ok(steps))
     } else {
@@ -198,19 +198,23 @@ pub fn decide(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) 
 }
 
 /// The old primary may have sent transactions between the election and its end. `None`: the elected replica has all of them.
-fn reelection(seen: &Snapshot, handover: &Handover) -> Option<Decision> {
-    let from = handover.from;
-    let lacks = |to: Ordinal| lacking(seen, from, to).into_iter().find(|(ordinal, _)| !handover.forfeited.contains(ordinal));
-    let (ahead, gtids) = lacks(handover.to)?;
-    let why = format!("{} has received {gtids}, which {} lacks", seen.pod_name(ahead), seen.pod_name(handover.to));
+fn reelection(seen: &Snapshot, primary_move: &PrimaryMove) -> Option<Decision> {
+    let from = primary_move.from;
+    let lacks = |to: Ordinal| lacking(seen, from, to).into_iter().find(|(ordinal, _)| !primary_move.forfeited.contains(ordinal));
+    let (ahead, gtids) = lacks(primary_move.to)?;
+    let why = format!("{} has received {gtids}, which {} lacks", seen.pod_name(ahead), seen.pod_name(primary_move.to));
     let Some(to) = ranked(seen, from).into_iter().find(|to| lacks(*to).is_none()) else {
         return Some(begin_again(seen, &PROMOTION_MAY_LOSE, format!("{why}, but cannot be promoted")));
     };
-    let (pod, elected) = (seen.pod_name(to), Handover { to, detached: detached(seen, from, to), ..handover.clone() });
-    let step = Step::new(format!("elect {pod}"), format!("choose {pod} instead: {why}"), Action::HandOver { handover: elected });
+    let (pod, elected) = (seen.pod_name(to), PrimaryMove { to, detached: detached(seen, from, to), ..primary_move.clone() });
+    let step = Step::new(
+        format!("elect {pod}"),
+        format!("choose {pod} instead: {why}"),
+        Action::BeginPrimaryMove { primary_move: elected },
+    );
     // Services that were moved already return first: only those of the old primary are moved to the new one.
-    let has_moved = handover.unled(seen).is_ok_and(|unled| unled != handover.services);
-    let back = if has_moved { handover.reversed().lead(seen) } else { Ok(None) };
+    let has_moved = primary_move.unled(seen).is_ok_and(|unled| unled != primary_move.services);
+    let back = if has_moved { primary_move.reversed().lead(seen) } else { Ok(None) };
     Some(unasked(back.map(|back| back.into_iter().chain([step]).collect())))
 }
 

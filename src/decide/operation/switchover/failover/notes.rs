@@ -1,8 +1,8 @@
 //! What the user has to know before and after a failover.
 
-use crate::decide::operation::action::Handover;
+use crate::decide::operation::action::PrimaryMove;
 use crate::decide::operation::formation::server;
-use crate::decide::operation::handover::written_alone;
+use crate::decide::operation::primary_move::written_alone;
 use crate::decide::operation::switchover::{FailedPrimary, Switchover};
 use crate::decide::operation::writable::starts_writable;
 use crate::model::gtid::GtidList;
@@ -10,33 +10,39 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 /// The notes of the plan. `position`: what the new primary will have applied.
-pub fn notes(seen: &Snapshot, handover: &Handover, position: &GtidList) -> Vec<String> {
-    let (old, new) = (seen.pod_name(handover.from), seen.pod_name(handover.to));
+pub fn notes(seen: &Snapshot, primary_move: &PrimaryMove, position: &GtidList) -> Vec<String> {
+    let (old, new) = (seen.pod_name(primary_move.from), seen.pod_name(primary_move.to));
     let always = [
         format!(
             "{new} has everything up to {position}. What {old} has committed after that is lost for clients; it can be saved to a file \
              when {old} is back. If another replica receives more before {old} has stopped, that replica is promoted instead."
         ),
-        handover.clients_note(seen),
+        primary_move.clients_note(seen),
         format!(
             "Scheduled events (`CREATE EVENT`) stay disabled on {new}: which of them ran on {old} cannot be seen now. Enable them there, and \
              disable them on {old} when it is back."
         ),
     ];
-    always.into_iter().chain(semi_sync(seen, handover)).chain(detached(seen, &handover.detached, handover.to)).collect()
+    always
+        .into_iter()
+        .chain(semi_sync(seen, primary_move))
+        .chain(detached(seen, &primary_move.detached, primary_move.to))
+        .collect()
 }
 
 /// The settings of the old primary cannot be read, so those of the new one stay as they are.
-fn semi_sync(seen: &Snapshot, handover: &Handover) -> Option<String> {
-    let (pod, new) = (seen.pod_name(handover.to), server(seen, handover.to)?);
+fn semi_sync(seen: &Snapshot, primary_move: &PrimaryMove) -> Option<String> {
+    let (pod, new) = (seen.pod_name(primary_move.to), server(seen, primary_move.to)?);
     if !new.semi_sync.as_primary {
         let note = format!(
             "Commits on {pod} do not wait for a replica until you run `SET GLOBAL rpl_semi_sync_master_enabled = ON` there."
         );
         return new.semi_sync.as_replica.then_some(note);
     }
-    let mut replicas =
-        seen.expected().map(|(ordinal, _)| ordinal).filter(|ordinal| *ordinal != handover.from && handover.attaches(*ordinal));
+    let mut replicas = seen
+        .expected()
+        .map(|(ordinal, _)| ordinal)
+        .filter(|ordinal| *ordinal != primary_move.from && primary_move.attaches(*ordinal));
     let is_acknowledged = replicas.any(|ordinal| server(seen, ordinal).is_some_and(|replica| replica.semi_sync.as_replica));
     let timeout = new.semi_sync_timeout_ms.filter(|_| !is_acknowledged)?;
     Some(format!(

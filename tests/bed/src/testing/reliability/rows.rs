@@ -144,7 +144,7 @@ pub const ROWS: &[Row] = &[
         heading: MEMBERS,
         what: "`pc.bootstrap` was run on the wrong side of a network partition",
         does: "`galera recover` refuses to continue with it, and recovers the side that holds more",
-        trials: &["recover::wrong_one_founded", "recover::wrong_one_killed"],
+        trials: &["recover::wrong_one_bootstrapped", "recover::wrong_one_killed"],
     },
     Row {
         heading: MEMBERS,
@@ -240,7 +240,7 @@ pub const ROWS: &[Row] = &[
         heading: PLANNED,
         what: "The plugin is killed during an upgrade or a switchover",
         does: "`operation resume` completes it, `operation abort` reverts it",
-        trials: &["upgrade::killed", "upgrade::handover_killed", "switchover::killed"],
+        trials: &["upgrade::killed", "upgrade::interrupted_switchover", "switchover::killed"],
     },
     Row {
         heading: PLANNED,

@@ -11,10 +11,10 @@ use crate::grastate;
 use crate::groups::{Group, Scenario};
 use crate::mixes;
 use crate::operations;
+use crate::permissions;
 use crate::promises;
 use crate::rebuild;
 use crate::recover;
-use crate::rights;
 use crate::scale;
 use crate::sql;
 use crate::stage::Stage;
@@ -74,8 +74,8 @@ fn galera_groups(one: Version, other: Version) -> Vec<Group> {
                 ("watch::member_killed", KEEPS, watch::member_killed),
                 ("watch::allowed_stop_loses_nothing", KEEPS, watch::allowed_stop_loses_nothing),
                 ("status::no_right_to_exec", KEEPS, access::no_right_to_exec),
-                ("rights::roles_of_the_page", KEEPS, rights::roles_of_the_page),
-                ("rights::nothing_without_a_right", KEEPS, rights::nothing_without_a_right),
+                ("permissions::roles_of_the_page", KEEPS, permissions::roles_of_the_page),
+                ("permissions::nothing_without_a_permission", KEEPS, permissions::nothing_without_a_permission),
                 ("status::wrong_root_password", KEEPS, access::wrong_root_password),
                 ("status::nothing_there", KEEPS, access::nothing_there),
                 ("status::secrets_stay_secret", KEEPS, access::secrets_stay_secret),
@@ -144,7 +144,7 @@ fn operator_groups(one: Version) -> Vec<Group> {
             Shape::operator(Kind::Galera, one),
             &[
                 ("status::healthy", KEEPS, status::healthy),
-                ("rights::roles_of_the_page", KEEPS, rights::roles_of_the_page),
+                ("permissions::roles_of_the_page", KEEPS, permissions::roles_of_the_page),
                 ("status::suspended", KEEPS, operator::suspended),
                 ("status::object_without_a_set", KEEPS, operator::object_without_a_set),
                 ("status::forced_bootstrap_left", KEEPS, operator::forced_bootstrap_left),
@@ -203,7 +203,7 @@ fn grastate_groups(one: Version, other: Version) -> Vec<Group> {
             galera(one),
             &[
                 ("grastate::clean_stop", KEEPS, grastate::outage::clean_stop),
-                ("rights::helpers_of_the_page", KEEPS, rights::helpers_of_the_page),
+                ("permissions::helpers_of_the_page", KEEPS, permissions::helpers_of_the_page),
                 ("grastate::foreign_history", KEEPS, grastate::volumes::foreign_history),
                 ("grastate::volume_gone", KEEPS, grastate::volumes::volume_gone),
                 ("grastate::crash", SPOILS, grastate::outage::crash),

@@ -10,10 +10,10 @@ use crate::failover;
 use crate::grastate;
 use crate::groups::Group;
 use crate::operations;
+use crate::permissions;
 use crate::rebuild;
 use crate::recover;
 use crate::replica;
-use crate::rights;
 use crate::scale;
 use crate::status::{galera, nodes, operator, outage};
 use crate::{backup, contents};
@@ -99,7 +99,7 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
                 ("recover::on_hold", KEEPS, recover::held::on_hold),
                 ("recover::scaled_to_zero", KEEPS, recover::held::scaled_to_zero),
                 ("recover::scaled_and_back", KEEPS, recover::held::scaled_and_back),
-                ("recover::wrong_one_founded", KEEPS, recover::held::wrong_one_founded),
+                ("recover::wrong_one_bootstrapped", KEEPS, recover::held::wrong_one_bootstrapped),
                 ("recover::wrong_one_killed", KEEPS, recover::held::wrong_one_killed),
                 ("recover::bootstrap_node_killed", KEEPS, recover::disturbed::bootstrap_node_killed),
                 ("recover::bootstrap_node_evicted", KEEPS, recover::disturbed::bootstrap_node_evicted),
@@ -171,7 +171,7 @@ fn upgrades(older: Version) -> Vec<Group> {
             &[
                 ("upgrade::by_partition::replication", KEEPS, upgrade::by_partition),
                 ("upgrade::primary_elsewhere::replication", KEEPS, upgrade::primary_elsewhere),
-                ("upgrade::handover_killed::replication", KEEPS, upgrade::handover_killed),
+                ("upgrade::interrupted_switchover::replication", KEEPS, upgrade::interrupted_switchover),
                 ("upgrade::next_series::replication", SPOILS, upgrade::next_series),
             ],
         ),
@@ -331,7 +331,7 @@ fn scales(one: Version, other: Version) -> Vec<Group> {
         ("scale::former_primary", KEEPS, scale::former_primary),
         ("scale::replicas_come_and_go", KEEPS, scale::replicas_come_and_go),
         ("scale::seeding_killed", KEEPS, scale::seeding_killed),
-        ("rights::new_replica_of_the_page", SPOILS, rights::new_replica_of_the_page),
+        ("permissions::new_replica_of_the_page", SPOILS, permissions::new_replica_of_the_page),
     ];
     let groups = [
         group(Shape::new(Kind::Galera, one), &[&usual[..], &rare].concat()),

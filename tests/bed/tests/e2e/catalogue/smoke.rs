@@ -7,9 +7,9 @@ use crate::failover;
 use crate::grastate;
 use crate::groups::Group;
 use crate::operations;
+use crate::permissions;
 use crate::recover;
 use crate::replica;
-use crate::rights;
 use crate::scale;
 use crate::sql;
 use crate::status::{self, galera, nodes, operator, replication, single};
@@ -37,7 +37,10 @@ pub(super) fn groups() -> Vec<Group> {
         group(
             Shape::operator(Kind::Galera, V11_8),
             // The second one plays nearly every command.
-            &[("status::healthy", KEEPS, status::healthy), ("rights::roles_of_the_page", SPOILS, rights::roles_of_the_page)],
+            &[
+                ("status::healthy", KEEPS, status::healthy),
+                ("permissions::roles_of_the_page", SPOILS, permissions::roles_of_the_page),
+            ],
         ),
         group(
             Shape::new(Kind::Replication, V10_11),

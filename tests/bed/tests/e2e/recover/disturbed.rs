@@ -91,8 +91,8 @@ pub fn scaled_from_outside(stage: &Stage) -> Result<()> {
         refused.refused("MDB712")?;
         ensure!(bootstrap_node(&crate::operations::pods(stage)?).is_none(), "there may be two clusters\n{}", refused.told());
         run(stage, &["operation", "abort", "-y"])?.ended(0, "aborted")?;
-        let founds = |_: &Value, pods: &[String]| bootstrap_node(pods).is_some();
-        let refused = meanwhile(stage, &RECOVER, founds, || scaled(stage, 3))?;
+        let bootstraps = |_: &Value, pods: &[String]| bootstrap_node(pods).is_some();
+        let refused = meanwhile(stage, &RECOVER, bootstraps, || scaled(stage, 3))?;
         refused.refused("MDB712")?;
         let first = bootstrap_node(&crate::operations::pods(stage)?).context("the bootstrap node is gone")?;
         wait_until("the bootstrap node responds", SOON, || one_cluster(stage, &first)?.context("it does not"))?;
@@ -121,8 +121,8 @@ pub fn scaled_from_outside(stage: &Stage) -> Result<()> {
 /// The bootstrap node is killed before a member has joined it, and the plugin checks everything again.
 pub fn bootstrap_node_killed(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
-        let founds = |_: &Value, pods: &[String]| bootstrap_node(pods).is_some();
-        let recovered = meanwhile(stage, &RECOVER, founds, || {
+        let bootstraps = |_: &Value, pods: &[String]| bootstrap_node(pods).is_some();
+        let recovered = meanwhile(stage, &RECOVER, bootstraps, || {
             let first = bootstrap_node(&crate::operations::pods(stage)?).context("there is no bootstrap node")?;
             wait_until("its server runs", SOON, || stage.faults.kill_server(&stage.cluster.pod_named(&first)?)).map(drop)
         })?;

@@ -67,7 +67,7 @@ pub fn on_hold(stage: &Stage) -> Result<()> {
 
 /// Row 11: the majority dies, and a user makes the member primary that is behind. The others crash meanwhile: the group rejects them at
 /// their next start, and at the one after that they would discard transactions that only they have.
-pub fn wrong_one_founded(stage: &Stage) -> Result<()> {
+pub fn wrong_one_bootstrapped(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     wrong_one(stage)?;
     let seen = stage.status(&Expected {

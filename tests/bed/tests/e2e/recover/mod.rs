@@ -58,10 +58,11 @@ impl Recover {
     }
 
     /// The bootstrap node that the plan named: the document of a completed operation lists no steps.
-    fn founded_by(&self, may: &[&str]) -> Result<()> {
+    fn bootstrapped_from(&self, may: &[&str]) -> Result<()> {
         let told = self.ended.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-        let founds = |pod: &&str| told.contains(&format!("use {pod} as the bootstrap node"));
-        let right = may.iter().any(founds) && !["db-0", "db-1", "db-2"].iter().any(|pod| founds(pod) && !may.contains(pod));
+        let bootstraps = |pod: &&str| told.contains(&format!("use {pod} as the bootstrap node"));
+        let right =
+            may.iter().any(bootstraps) && !["db-0", "db-1", "db-2"].iter().any(|pod| bootstraps(pod) && !may.contains(pod));
         ensure!(right, "one of {may:?} was to be the bootstrap node:\n{}", self.told());
         Ok(())
     }
@@ -134,7 +135,7 @@ pub fn one_behind(stage: &Stage) -> Result<()> {
     ensure!(seqnos[2] < seqnos[0], "{seqnos:?}");
     let recovered = run(stage, &["galera", "recover", "-y"])?;
     recovered.ended(0, "done")?;
-    recovered.founded_by(&["db-0", "db-1"])?;
+    recovered.bootstrapped_from(&["db-0", "db-1"])?;
     is_whole(stage, &history)?;
     holds_what_the_majority_wrote(stage, &recovered)?;
     stage.record(Record {

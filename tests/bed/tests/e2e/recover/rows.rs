@@ -58,7 +58,7 @@ pub fn half_copy(stage: &Stage) -> Result<()> {
     stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     let recovered = run(stage, &RECOVER)?;
     recovered.ended(0, "done")?;
-    recovered.founded_by(&["db-0", "db-1"])?;
+    recovered.bootstrapped_from(&["db-0", "db-1"])?;
     is_whole(stage, &history)?;
     stage.record(Record {
         fault: "joiner and donor die in the middle of a state transfer, and the third with them".to_owned(),

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use bed::testing::audit::AuditLog;
 use bed::testing::cluster::Pod;
-use bed::testing::user::{READER, with_rights};
+use bed::testing::user::{READER, with_permissions};
 use mysql::prelude::Queryable;
 
 use crate::stage::{Expected, Stage, compare};
 
 /// Every permission but exec: `status` shows the data of the API server, and names the missing permission.
 pub fn no_right_to_exec(stage: &Stage) -> Result<()> {
-    let kubeconfig = with_rights(&stage.cluster, "reader", &READER, &stage.folder)?;
+    let kubeconfig = with_permissions(&stage.cluster, "reader", &READER, &stage.folder)?;
     let reader = stage.plugin.with_kubeconfig(&kubeconfig);
     let seen = reader.status(&stage.cluster, &[])?;
     compare(

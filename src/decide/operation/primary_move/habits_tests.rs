@@ -1,7 +1,7 @@
 //! Switchovers of clusters with other replicas, other Services, and semi-synchronous replication.
 
 use super::routing::{Relabel, relabels};
-use super::tests::{cluster, handover, ids};
+use super::tests::{cluster, ids, primary_move};
 use super::*;
 use crate::decide::operation::scale::gives;
 use crate::model::binary_log::LogStart;
@@ -30,13 +30,13 @@ fn a_delayed_replica_is_not_waited_for_if_the_new_primary_has_what_it_needs() {
     assert!(needs_logs(&seen) && !needs_logs(&cluster()));
     let start = |gtid: &str| Some(Fact::Known(LogStart::after([gtid.parse().unwrap()])));
     server_of(&mut seen, 1).binlog.start = start("0-10-101");
-    assert!(handover(&seen).unwrap_err().because().contains("binary log of db-1 begins after transaction 101"));
+    assert!(primary_move(&seen).unwrap_err().because().contains("binary log of db-1 begins after transaction 101"));
     server_of(&mut seen, 1).binlog.start = Some(Fact::Unknown(Why::Failed("no permission".to_owned())));
-    assert!(handover(&seen).unwrap_err().because().contains("unknown where the binary log"));
+    assert!(primary_move(&seen).unwrap_err().because().contains("unknown where the binary log"));
     server_of(&mut seen, 1).binlog.start = start("0-10-100");
-    let handover = handover(&seen).unwrap();
+    let primary_move = primary_move(&seen).unwrap();
     server_of(&mut seen, 0).read_only = true;
-    assert_eq!(ids(&handover, &seen).unwrap()[0], "follow db-1");
+    assert_eq!(ids(&primary_move, &seen).unwrap()[0], "follow db-1");
 }
 
 #[test]
@@ -52,9 +52,9 @@ fn a_replica_that_cannot_be_promoted_can_follow() {
     for change in changes {
         let mut seen = cluster();
         change(server_of(&mut seen, 2));
-        handover(&seen).unwrap();
+        primary_move(&seen).unwrap();
         change(server_of(&mut seen, 1));
-        assert!(matches!(handover(&seen), Err(PromotionObstacle::Candidate(_))));
+        assert!(matches!(primary_move(&seen), Err(PromotionObstacle::Candidate(_))));
     }
 }
 
@@ -76,15 +76,15 @@ fn semi_sync_moves_unless_the_new_primary_has_it() {
     let mut seen = cluster();
     let old = server_of(&mut seen, 0);
     (old.semi_sync.as_primary, old.semi_sync_timeout_ms) = (true, Some(700));
-    assert_eq!(handover(&seen).unwrap().semi_sync, Some(SemiSyncWait { timeout_ms: 700, after_sync: false }));
+    assert_eq!(primary_move(&seen).unwrap().semi_sync, Some(SemiSyncWait { timeout_ms: 700, after_sync: false }));
     server_of(&mut seen, 1).semi_sync.as_primary = true;
-    assert_eq!(handover(&seen).unwrap().semi_sync, None);
+    assert_eq!(primary_move(&seen).unwrap().semi_sync, None);
 }
 
 #[test]
 fn a_service_may_select_the_ordinal() {
-    assert_eq!(handover(&selecting(POD_INDEX, "0")).unwrap().services, ["db-sql"]);
-    assert!(matches!(handover(&selecting(POD_INDEX, "2")), Err(PromotionObstacle::Clients(_))));
+    assert_eq!(primary_move(&selecting(POD_INDEX, "0")).unwrap().services, ["db-sql"]);
+    assert!(matches!(primary_move(&selecting(POD_INDEX, "2")), Err(PromotionObstacle::Clients(_))));
 }
 
 #[test]
@@ -95,18 +95,18 @@ fn a_label_is_moved_from_wherever_that_was_interrupted() {
     let left = |seen: &Snapshot| relabels(seen, RoleLabel::read("role", "master").as_ref(), Ordinal(0), Ordinal(1));
     // The pod of the primary was replaced.
     assert_eq!(left(&seen), [change(1, "master")]);
-    let handover = handover(&seen).unwrap();
+    let primary_move = primary_move(&seen).unwrap();
     let mut unrecognised = seen.clone();
     unrecognised.objects.services = Fact::Known(Vec::new());
-    assert!(handover.lead(&unrecognised).unwrap().is_some(), "the journal has the label");
+    assert!(primary_move.lead(&unrecognised).unwrap().is_some(), "the journal has the label");
     for (ordinal, value) in [(0, "master"), (1, "slave"), (2, "slave")] {
         label(&mut seen, ordinal, value);
     }
     assert_eq!(left(&seen), [change(1, "master"), change(0, "slave")]);
     label(&mut seen, 1, "master");
-    assert_eq!((left(&seen), handover.unled(&seen).unwrap()), (vec![change(0, "slave")], vec!["db-sql".to_owned()]));
+    assert_eq!((left(&seen), primary_move.unled(&seen).unwrap()), (vec![change(0, "slave")], vec!["db-sql".to_owned()]));
     label(&mut seen, 0, "slave");
-    assert_eq!((left(&seen), handover.unled(&seen).unwrap()), (vec![], vec![]));
+    assert_eq!((left(&seen), primary_move.unled(&seen).unwrap()), (vec![], vec![]));
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn labels_of_other_clusters_and_of_the_whole_set_are_not_moved() {
     let mut whole = selecting("role", "primary");
     whole.objects.stateful_set.selector.insert("role".to_owned(), "primary".to_owned());
     for seen in [other, whole] {
-        assert!(matches!(handover(&seen), Err(PromotionObstacle::Clients(_))));
+        assert!(matches!(primary_move(&seen), Err(PromotionObstacle::Clients(_))));
     }
 }
 

@@ -1,6 +1,6 @@
 //! The way back of a switchover: the old primary is made writable again, as long as the new one was not promoted.
 
-use crate::decide::operation::action::{Action, Handover};
+use crate::decide::operation::action::{Action, PrimaryMove};
 use crate::decide::operation::formation::server;
 use crate::decide::operation::plan::Begun;
 use crate::decide::operation::plan::Step;
@@ -9,7 +9,7 @@ use crate::model::snapshot::Snapshot;
 
 use super::{Following, asked, following, is_writable, noted};
 
-impl Handover {
+impl PrimaryMove {
     /// The remaining steps when the operation is aborted.
     ///
     /// # Errors
@@ -23,7 +23,7 @@ impl Handover {
             return self.ended(seen);
         }
         // The old primary was not changed: so far, the failover has only moved the clients.
-        if server(seen, self.from).is_none() && !self.has_closed(begun) {
+        if server(seen, self.from).is_none() && !self.may_be_read_only(begun) {
             return Ok(self.reversed().lead(seen)?.into_iter().collect());
         }
         self.given_back(seen)
@@ -36,8 +36,8 @@ impl Handover {
     }
 
     /// Whether the old primary may have been made read-only.
-    fn has_closed(&self, begun: &[Begun]) -> bool {
-        begun.iter().any(|step| step.act == Action::Close { ordinal: self.from })
+    fn may_be_read_only(&self, begun: &[Begun]) -> bool {
+        begun.iter().any(|step| step.act == Action::MakeReadOnly { ordinal: self.from })
     }
 
     /// The old primary has every transaction: it is made writable before anything else, whatever state the others are in.
@@ -72,7 +72,7 @@ impl Handover {
         }
         match server(seen, self.from) {
             Some(old) if !old.read_only => Vec::new(),
-            None if self.has_closed(begun) => vec![self.promote(seen, self.from)],
+            None if self.may_be_read_only(begun) => vec![self.promote(seen, self.from)],
             None => Vec::new(),
             Some(_) => {
                 let steps = self.given_back(seen).unwrap_or_default();
@@ -99,7 +99,7 @@ impl Handover {
     /// Whether anything but the journal was changed.
     fn has_begun(&self, begun: &[Begun]) -> bool {
         let changes = |act: &Action| match act {
-            Action::Close { ordinal } | Action::Promote { ordinal, .. } => *ordinal == self.from || *ordinal == self.to,
+            Action::MakeReadOnly { ordinal } | Action::Promote { ordinal, .. } => *ordinal == self.from || *ordinal == self.to,
             Action::Follow { .. } | Action::Lead { .. } => true,
             _ => false,
         };

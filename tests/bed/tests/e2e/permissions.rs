@@ -206,15 +206,16 @@ pub fn roles_of_the_page(stage: &Stage) -> Result<()> {
     }
     ensure!(tried > 10, "the table of the page was not understood: {tried} rows");
     let refused = refused(&audit, &user)?;
-    let wrongly: Vec<&String> = refused.iter().filter(|right| !LEFT_OUT.iter().any(|out| right.contains(out))).collect();
+    let wrongly: Vec<&String> =
+        refused.iter().filter(|permission| !LEFT_OUT.iter().any(|out| permission.contains(out))).collect();
     ensure!(wrongly.is_empty(), "the roles of the page lack {wrongly:?}");
     ensure!(refused.len() == LEFT_OUT.len(), "the page leaves out {LEFT_OUT:?}, and {refused:?} were refused");
     Ok(())
 }
 
 /// A user without permissions gets one sentence that names the missing one, and no verdict.
-pub fn nothing_without_a_right(stage: &Stage) -> Result<()> {
-    let mut rights = BTreeSet::new();
+pub fn nothing_without_a_permission(stage: &Stage) -> Result<()> {
+    let mut permissions = BTreeSet::new();
     for row in rows() {
         let Some(Try { args, .. }) = of_row(row)? else { continue };
         let ended = run_as(stage, "nobody-at-all", "nobody", args)?;
@@ -224,13 +225,13 @@ pub fn nothing_without_a_right(stage: &Stage) -> Result<()> {
         } else if row == "version" {
             ensure!(ended.code == Some(0) && ended.stdout.contains('?'), "{told}");
         } else {
-            let right = ended.stderr.lines().find_map(|line| line.strip_prefix("hint: you need the permission to "));
-            let right = right.with_context(|| told.clone())?;
+            let permission = ended.stderr.lines().find_map(|line| line.strip_prefix("hint: you need the permission to "));
+            let permission = permission.with_context(|| told.clone())?;
             ensure!(ended.code == Some(8) && ended.stdout.is_empty() && ended.stderr.contains("is forbidden"), "{told}");
-            rights.insert(right.to_owned());
+            permissions.insert(permission.to_owned());
         }
     }
-    eprintln!("         {rights:?}");
+    eprintln!("         {permissions:?}");
     Ok(())
 }
 

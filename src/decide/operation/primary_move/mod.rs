@@ -24,7 +24,7 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::source::{Source, source_of};
 
-use super::action::{Action, Handover, SemiSyncWait};
+use super::action::{Action, PrimaryMove, SemiSyncWait};
 use super::formation::server;
 use super::plan::Step;
 
@@ -37,7 +37,7 @@ use routing::leading_to;
 /// The time limit of a wait during which no client can write.
 pub const AWAITED: Duration = Duration::from_secs(20);
 
-impl Handover {
+impl PrimaryMove {
     /// From one server to another, with nothing begun.
     #[must_use]
     pub const fn new(from: Ordinal, to: Ordinal) -> Self {
@@ -65,8 +65,8 @@ impl Handover {
         away: BTreeSet<Ordinal>,
     ) -> Result<Result<Self, PromotionObstacle>, Why> {
         let services = leading_to(seen, from)?;
-        Ok(Self::without_services(seen, from, to, away).and_then(|handover| {
-            if services.is_empty() { Err(no_service(&seen.pod_name(from))) } else { Ok(handover.moving(seen, services)) }
+        Ok(Self::without_services(seen, from, to, away).and_then(|primary_move| {
+            if services.is_empty() { Err(no_service(&seen.pod_name(from))) } else { Ok(primary_move.moving(seen, services)) }
         }))
     }
 
@@ -120,7 +120,7 @@ impl Handover {
     pub fn ended(&self, seen: &Snapshot) -> Result<Vec<Step>, String> {
         let new = asked(seen, self.to)?;
         if !is_writable(new) {
-            return self.opened(seen);
+            return self.finish_promotion(seen);
         }
         self.may_be_writable(seen, self.to)?;
         let others: Vec<Ordinal> =
@@ -143,7 +143,7 @@ impl Handover {
 
     /// Every replica had applied everything before the promotion began, so the promotion waits for no other server: no client can write
     /// now.
-    fn opened(&self, seen: &Snapshot) -> Result<Vec<Step>, String> {
+    fn finish_promotion(&self, seen: &Snapshot) -> Result<Vec<Step>, String> {
         self.may_be_writable(seen, self.to)?;
         Ok(vec![self.promote(seen, self.to), noted(seen, self.to, self.from)])
     }
@@ -179,7 +179,7 @@ impl Handover {
     pub fn begun(&self, seen: &Snapshot) -> Step {
         let (old, new) = (seen.pod_name(self.from), seen.pod_name(self.to));
         let say = format!("check that {new} can replace {old} as the primary: the others need its replication account");
-        Step::new(format!("hand over to {new}"), say, Action::HandOver { handover: self.clone() })
+        Step::new(format!("hand over to {new}"), say, Action::BeginPrimaryMove { primary_move: self.clone() })
     }
 
     /// The remaining steps.
@@ -189,7 +189,7 @@ impl Handover {
     pub fn left(&self, seen: &Snapshot) -> Result<Vec<Step>, String> {
         let new = asked(seen, self.to)?;
         if self.promoting && !is_writable(new) {
-            return self.opened(seen);
+            return self.finish_promotion(seen);
         }
         no_other_writable(seen, &[self.from, self.to], self.to)?;
         let old = asked(seen, self.from)?;
@@ -198,7 +198,7 @@ impl Handover {
             (true, true) => return Err(format!("{} and {} are both writable", seen.pod_name(self.from), seen.pod_name(self.to))),
             (_, true) => {}
             (_, false) if old.read_only => self.all_have_it(seen, old)?,
-            (_, false) => steps.push(close(seen, self.from)),
+            (_, false) => steps.push(make_read_only(seen, self.from)),
         }
         let (follows, pending) = self.followers(seen)?;
         if !follows.is_empty() {
@@ -350,8 +350,8 @@ pub fn away_note(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTreeSet<Or
 
 /// Whether no server but these is writable, so that `ordinal` may be.
 fn no_other_writable(seen: &Snapshot, but: &[Ordinal], ordinal: Ordinal) -> Result<(), String> {
-    let open = |other: &Ordinal| !but.contains(other) && server(seen, *other).is_some_and(|server| !server.read_only);
-    match seen.expected().map(|(other, _)| other).find(open) {
+    let is_writable = |other: &Ordinal| !but.contains(other) && server(seen, *other).is_some_and(|server| !server.read_only);
+    match seen.expected().map(|(other, _)| other).find(is_writable) {
         Some(other) => {
             let (other, ordinal) = (seen.pod_name(other), seen.pod_name(ordinal));
             Err(format!("{other} is writable, so {ordinal} must not be; this continues when {other} is read-only"))
@@ -397,12 +397,12 @@ fn is_writable(server: &Server) -> bool {
 }
 
 /// Makes a primary read-only.
-pub fn close(seen: &Snapshot, ordinal: Ordinal) -> Step {
+pub fn make_read_only(seen: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = seen.pod_name(ordinal);
     let say = format!(
         "make {pod} read-only, and wait until every replica has applied everything; until the promotion no client can write"
     );
-    Step::new(format!("close {pod}"), say, Action::Close { ordinal })
+    Step::new(format!("close {pod}"), say, Action::MakeReadOnly { ordinal })
 }
 
 /// The settings that `to` gets from `from`, so that commits still wait for a replica. Where every server has semi-synchronous replication
@@ -419,7 +419,7 @@ fn noted(seen: &Snapshot, ordinal: Ordinal, from: Ordinal) -> Step {
     Step::new(
         format!("note {pod}"),
         format!("note in the journal that {pod} is the primary"),
-        Action::HandedOver { ordinal, from: Some(from) },
+        Action::FinishPrimaryMove { ordinal, from: Some(from) },
     )
 }
 

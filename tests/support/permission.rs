@@ -4,7 +4,7 @@ use super::Request;
 
 /// A verb on a resource, in a namespace or in the whole API server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Right {
+pub struct Permission {
     /// `""`: the core group.
     pub group: String,
     /// With the sub-resource: `pods/exec`.
@@ -13,7 +13,7 @@ pub struct Right {
     pub namespaced: bool,
 }
 
-impl Right {
+impl Permission {
     /// `None`: discovery and the like, which every user may read.
     pub fn of(request: &Request) -> Option<Self> {
         let parts: Vec<&str> = request.path.split('/').filter(|part| !part.is_empty()).collect();

@@ -10,8 +10,8 @@ use futures::stream::{self, StreamExt as _};
 use serde_json::json;
 
 use crate::support::cuts::is_exhaustive;
+use crate::support::permission::Permission;
 use crate::support::program::{run_quickly, start};
-use crate::support::right::Right;
 use crate::support::server::{Answer, Server};
 use crate::support::world::client::Reply;
 use crate::support::world::{Cluster, Pod, Shared, Sql, World};
@@ -122,7 +122,7 @@ pub fn led_by_another() -> Shared {
 /// The server of the primary does not respond.
 pub fn hangs() -> Shared {
     let world = led_by_another();
-    world.lock().cluster("db").member(1).sql = Sql::Silent;
+    world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
     world
 }
 
@@ -266,7 +266,7 @@ const NEEDS_NOTHING: [&str; 2] = ["version", "completion"];
 const NOT_GRANTED: [&str; 2] = ["secrets", "deployments"];
 
 /// Runs a command with `denied` refused; returns its exit code and the permissions that its requests need.
-async fn rights_of(command: &Command, denied: Option<&Right>) -> (u8, BTreeSet<Right>) {
+async fn permissions_of(command: &Command, denied: Option<&Permission>) -> (u8, BTreeSet<Permission>) {
     let asked = Arc::new(Mutex::new(BTreeSet::new()));
     let (world, denied, log) = ((command.world)(), denied.cloned(), Arc::clone(&asked));
     let folder = tempfile::tempdir().unwrap();
@@ -284,10 +284,10 @@ async fn rights_of(command: &Command, denied: Option<&Right>) -> (u8, BTreeSet<R
         }
     }
     let server = Server::start(move |request| {
-        let Some(right) = Right::of(request) else { return world.answer(request) };
-        log.lock().unwrap().insert(right.clone());
-        if Some(&right) == denied.as_ref() {
-            return Answer::error(403, format!("User \"someone\" cannot {}", right.name()));
+        let Some(permission) = Permission::of(request) else { return world.answer(request) };
+        log.lock().unwrap().insert(permission.clone());
+        if Some(&permission) == denied.as_ref() {
+            return Answer::error(403, format!("User \"someone\" cannot {}", permission.name()));
         }
         world.answer(request)
     })
@@ -306,18 +306,19 @@ async fn rights_of(command: &Command, denied: Option<&Right>) -> (u8, BTreeSet<R
 ///
 /// An operation takes seconds for each permission. Its requests are recorded each time; which permissions it requires is taken
 /// from `page`, if its row has all of them, unless `EXHAUSTIVE=1`.
-async fn table(command: &Command, page: &str) -> BTreeMap<Right, bool> {
-    let (whole, asked) = rights_of(command, None).await;
+async fn table(command: &Command, page: &str) -> BTreeMap<Permission, bool> {
+    let (whole, asked) = permissions_of(command, None).await;
     let row = page.lines().find_map(|line| line.strip_prefix(&format!("| `{}` |", command.name)));
-    let names = |text: &str, right: &Right| text.contains(&format!("`{}`", place(right)));
-    let known = row.filter(|row| command.is_operation() && !is_exhaustive() && asked.iter().all(|right| names(row, right)));
+    let names = |text: &str, permission: &Permission| text.contains(&format!("`{}`", place(permission)));
+    let known =
+        row.filter(|row| command.is_operation() && !is_exhaustive() && asked.iter().all(|permission| names(row, permission)));
     if let Some(row) = known {
         let needed = row.split(" | ").next().unwrap_or_default();
-        return asked.into_iter().map(|right| (right.clone(), names(needed, &right))).collect();
+        return asked.into_iter().map(|permission| (permission.clone(), names(needed, &permission))).collect();
     }
-    let without = stream::iter(asked).map(async |right| {
-        let (without, _) = rights_of(command, Some(&right)).await;
-        (right, without != whole)
+    let without = stream::iter(asked).map(async |permission| {
+        let (without, _) = permissions_of(command, Some(&permission)).await;
+        (permission, without != whole)
     });
     without.buffered(AT_ONCE).collect().await
 }
@@ -330,17 +331,18 @@ async fn the_page_has_the_measured_permissions() {
     let mut all = BTreeSet::new();
     // Two or three of them wait for second checks.
     let mut tables = stream::iter(COMMANDS).map(async |command| (command, table(command, &before).await)).buffered(4);
-    while let Some((command, rights)) = tables.next().await {
+    while let Some((command, permissions)) = tables.next().await {
         let needs_nothing = NEEDS_NOTHING.iter().any(|name| command.name.starts_with(name));
-        assert_eq!(rights.values().any(|needed| *needed), !needs_nothing, "{}: {rights:?}", command.name);
-        let in_all = |right: &Right| rights.contains_key(&Right { namespaced: false, ..right.clone() });
+        assert_eq!(permissions.values().any(|needed| *needed), !needs_nothing, "{}: {permissions:?}", command.name);
+        let in_all = |permission: &Permission| permissions.contains_key(&Permission { namespaced: false, ..permission.clone() });
         let named = |needed: bool| {
-            let own = rights.iter().filter(|(right, is)| **is == needed && !(right.namespaced && in_all(right)));
-            let names: Vec<String> = own.map(|(right, _)| format!("`{}`", place(right))).collect();
+            let own =
+                permissions.iter().filter(|(permission, is)| **is == needed && !(permission.namespaced && in_all(permission)));
+            let names: Vec<String> = own.map(|(permission, _)| format!("`{}`", place(permission))).collect();
             if names.is_empty() { "–".to_owned() } else { names.join(", ") }
         };
         writeln!(page, "| `{}` | {} | {} |", command.name, named(true), named(false)).unwrap();
-        all.extend(rights.into_keys().filter(|right| !NOT_GRANTED.contains(&right.resource.as_str())));
+        all.extend(permissions.into_keys().filter(|permission| !NOT_GRANTED.contains(&permission.resource.as_str())));
     }
     page.push_str(MIDDLE);
     page.push_str(&roles(&all));
@@ -348,30 +350,30 @@ async fn the_page_has_the_measured_permissions() {
         std::fs::write(&path, &page).unwrap();
         return;
     }
-    assert!(before == page, "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo test --test hermetic rights");
+    assert!(before == page, "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo test --test hermetic permissions");
 }
 
 fn is_written_anew() -> bool {
     std::env::var_os("UPDATE_DOCS").is_some()
 }
 
-fn place(right: &Right) -> String {
-    let cluster_wide = !right.namespaced && !has_no_namespace(right);
-    format!("{}{}", right.name(), if cluster_wide { " (all namespaces)" } else { "" })
+fn place(permission: &Permission) -> String {
+    let cluster_wide = !permission.namespaced && !has_no_namespace(permission);
+    format!("{}{}", permission.name(), if cluster_wide { " (all namespaces)" } else { "" })
 }
 
 /// Objects of the whole cluster: a Role cannot grant them.
-fn has_no_namespace(right: &Right) -> bool {
-    matches!(right.resource.as_str(), "namespaces" | "nodes" | "persistentvolumes" | "storageclasses")
+fn has_no_namespace(permission: &Permission) -> bool {
+    matches!(permission.resource.as_str(), "namespaces" | "nodes" | "persistentvolumes" | "storageclasses")
 }
 
 /// A Role for one namespace, one for commands that change something (safety.md), and a `ClusterRole` for what is in no
 /// namespace; each with its binding.
-fn roles(all: &BTreeSet<Right>) -> String {
-    let is_change = |right: &Right| matches!(right.verb, "create" | "delete" | "patch");
-    let outside: BTreeSet<&Right> = all.iter().filter(|right| has_no_namespace(right)).collect();
-    let (changes, inside): (BTreeSet<&Right>, BTreeSet<&Right>) =
-        all.iter().filter(|right| !has_no_namespace(right)).partition(|right| is_change(right));
+fn roles(all: &BTreeSet<Permission>) -> String {
+    let is_change = |permission: &Permission| matches!(permission.verb, "create" | "delete" | "patch");
+    let outside: BTreeSet<&Permission> = all.iter().filter(|permission| has_no_namespace(permission)).collect();
+    let (changes, inside): (BTreeSet<&Permission>, BTreeSet<&Permission>) =
+        all.iter().filter(|permission| !has_no_namespace(permission)).partition(|permission| is_change(permission));
     let parts = [
         role("Role", "kubectl-mariadb-reader", &inside),
         binding("Role", "kubectl-mariadb-reader"),
@@ -396,10 +398,10 @@ subjects:
     )
 }
 
-fn role(kind: &str, name: &str, rights: &BTreeSet<&Right>) -> String {
+fn role(kind: &str, name: &str, permissions: &BTreeSet<&Permission>) -> String {
     let mut by_resource: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
-    for right in rights {
-        by_resource.entry((&right.group, &right.resource)).or_default().insert(right.verb);
+    for permission in permissions {
+        by_resource.entry((&permission.group, &permission.resource)).or_default().insert(permission.verb);
     }
     for (_, verbs) in by_resource.iter_mut().filter(|((_, resource), _)| *resource == "pods/exec") {
         // From Kubernetes 1.35 on a websocket exec needs `create` beside `get`.
@@ -419,7 +421,7 @@ fn role(kind: &str, name: &str, rights: &BTreeSet<&Right>) -> String {
     text
 }
 
-const HEAD: &str = "<!-- Written by a test from what was seen: UPDATE_DOCS=1 cargo test --test hermetic rights -->
+const HEAD: &str = "<!-- Written by a test from what was seen: UPDATE_DOCS=1 cargo test --test hermetic permissions -->
 # Permissions
 
 The permissions that each command requires. Without a *needed* permission the command fails with exit code 8 and names it. Without an

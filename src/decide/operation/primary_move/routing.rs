@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::operation::action::{Action, Handover};
+use crate::decide::operation::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::Step;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{LabelledRole, POD_INDEX, POD_NAME, RoleLabel, Service};
@@ -141,7 +141,7 @@ pub fn reached(seen: &Snapshot, primary: Ordinal) -> Result<(), String> {
     late.map_or(Ok(()), |service| Err(format!("{pod} is not a ready endpoint of Service {service} yet")))
 }
 
-impl Handover {
+impl PrimaryMove {
     /// With these Services and the label of the primary. The label is noted now: once the old pod is deleted, a Service that selects it may
     /// not show which cluster it is for.
     #[must_use]

@@ -22,18 +22,18 @@ fn selector(seen: &mut Snapshot) -> &mut String {
     services[1].selector.get_mut(POD_NAME).unwrap()
 }
 
-pub(super) fn handover(seen: &Snapshot) -> Result<Handover, PromotionObstacle> {
-    Handover::of(seen, Ordinal(0), Ordinal(1), BTreeSet::new()).unwrap()
+pub(super) fn primary_move(seen: &Snapshot) -> Result<PrimaryMove, PromotionObstacle> {
+    PrimaryMove::of(seen, Ordinal(0), Ordinal(1), BTreeSet::new()).unwrap()
 }
 
-pub(super) fn ids(handover: &Handover, seen: &Snapshot) -> Result<Vec<String>, String> {
-    handover.left(seen).map(|steps| steps.into_iter().map(|step| step.id).collect())
+pub(super) fn ids(primary_move: &PrimaryMove, seen: &Snapshot) -> Result<Vec<String>, String> {
+    primary_move.left(seen).map(|steps| steps.into_iter().map(|step| step.id).collect())
 }
 
 /// What a step does to the servers.
 fn act(seen: &mut Snapshot, step: &Step) {
     match &step.act {
-        Action::Close { ordinal } => server_of(seen, ordinal.0).read_only = true,
+        Action::MakeReadOnly { ordinal } => server_of(seen, ordinal.0).read_only = true,
         Action::Follow { ordinals, source, .. } => {
             let channel = server_of(seen, 2).channels[0].clone();
             for ordinal in ordinals {
@@ -61,44 +61,44 @@ fn begun(step: &Step) -> Begun {
 fn each_step_leads_to_the_next_and_can_be_reverted_until_the_promotion() {
     const ALL: [&str; 5] = ["close db-0", "follow db-1", "lead clients to db-1", "promote db-1", "note db-1"];
     let mut seen = cluster();
-    let mut handover = handover(&seen).unwrap();
-    assert_eq!(handover.services, ["db-sql"]);
+    let mut primary_move = primary_move(&seen).unwrap();
+    assert_eq!(primary_move.services, ["db-sql"]);
     let mut done: Vec<Begun> = Vec::new();
     for number in 0..ALL.len() {
-        handover.promoting = number == 4;
-        assert_eq!(ids(&handover, &seen).unwrap(), ALL[number..]);
-        let mut back = handover.taken_back(&seen, &done).unwrap();
+        primary_move.promoting = number == 4;
+        assert_eq!(ids(&primary_move, &seen).unwrap(), ALL[number..]);
+        let mut back = primary_move.taken_back(&seen, &done).unwrap();
         match number {
             0 => assert_eq!(back, []),
-            4 => assert_eq!(back, handover.left(&seen).unwrap(), "the old one must never become the primary again (F6)"),
+            4 => assert_eq!(back, primary_move.left(&seen).unwrap(), "the old one must never become the primary again (F6)"),
             _ => {
                 // The others need not respond.
                 let mut again = seen.clone();
                 server_of(&mut again, 1).gtid.slave_pos = "".parse().unwrap();
-                let called_off = handover.called_off(&again, &done);
+                let called_off = primary_move.called_off(&again, &done);
                 assert!(called_off.iter().any(|step| step.id == "promote db-0"), "{called_off:?}");
                 let mut unseen = seen.clone();
                 unseen.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
-                let called_off = handover.called_off(&unseen, &done);
+                let called_off = primary_move.called_off(&unseen, &done);
                 assert!(called_off.iter().any(|step| step.id == "promote db-0"), "{called_off:?}");
                 while back.len() > 1 {
                     act(&mut again, &back[0]);
-                    back = handover.taken_back(&again, &done).unwrap();
+                    back = primary_move.taken_back(&again, &done).unwrap();
                 }
                 assert_eq!(back[0].id, "note db-0");
                 assert_eq!(*selector(&mut again), "db-0");
                 assert!(!server_of(&mut again, 0).read_only && server_of(&mut again, 1).read_only);
                 assert!(server_of(&mut again, 2).channels[0].source_host.starts_with("db-0."));
-                assert_eq!(handover.called_off(&again, &done), [], "it is writable");
+                assert_eq!(primary_move.called_off(&again, &done), [], "it is writable");
             }
         }
-        let step = handover.left(&seen).unwrap().remove(0);
+        let step = primary_move.left(&seen).unwrap().remove(0);
         done.push(begun(&step));
         if number < 4 {
             act(&mut seen, &step);
         }
     }
-    assert_eq!(handover.called_off(&seen, &done), []);
+    assert_eq!(primary_move.called_off(&seen, &done), []);
 }
 
 /// One Service per pod makes the servers reachable from outside of the cluster: it stays with its pod.
@@ -111,66 +111,66 @@ fn services_that_every_pod_has_are_left_alone() {
         own.selector.insert(POD_NAME.to_owned(), format!("db-{ordinal}"));
         services.push(own);
     }
-    assert_eq!(handover(&seen).unwrap().services, ["db-sql"]);
+    assert_eq!(primary_move(&seen).unwrap().services, ["db-sql"]);
     let Fact::Known(services) = &mut seen.objects.services else { panic!("services") };
     services.remove(1);
-    assert!(handover(&seen).unwrap_err().because().contains("no Service selects db-0"));
+    assert!(primary_move(&seen).unwrap_err().because().contains("no Service selects db-0"));
 }
 
 /// Some accounts write on a server that is read-only.
 #[test]
 fn no_promotion_while_an_account_writes_or_the_old_primary_has_more() {
     let mut seen = cluster();
-    let handover = handover(&seen).unwrap();
+    let primary_move = primary_move(&seen).unwrap();
     let mut later = seen.clone();
     server_of(&mut later, 0).gtid.binlog_state = "0-10-3515".parse().unwrap();
-    assert_eq!(handover.is_confirmed(&seen, &later), Ok(()), "it is writable");
+    assert_eq!(primary_move.is_confirmed(&seen, &later), Ok(()), "it is writable");
     for check in [&mut seen, &mut later] {
         server_of(check, 0).read_only = true;
     }
-    assert!(handover.is_confirmed(&seen, &later).unwrap_err().contains("still writes on db-0"));
-    assert_eq!(handover.is_confirmed(&later, &later), Ok(()));
-    while let Some(step) = handover.left(&seen).unwrap().first().filter(|step| step.id != "note db-1") {
+    assert!(primary_move.is_confirmed(&seen, &later).unwrap_err().contains("still writes on db-0"));
+    assert_eq!(primary_move.is_confirmed(&later, &later), Ok(()));
+    while let Some(step) = primary_move.left(&seen).unwrap().first().filter(|step| step.id != "note db-1") {
         act(&mut seen, step);
     }
     server_of(&mut seen, 0).gtid.binlog_state = "0-10-3515".parse().unwrap();
-    assert!(ids(&handover, &seen).unwrap_err().contains("db-0 has transactions that db-1 lacks"));
+    assert!(ids(&primary_move, &seen).unwrap_err().contains("db-0 has transactions that db-1 lacks"));
 }
 
 #[test]
 fn a_replica_that_lacks_anything_is_not_promoted() {
     let mut seen = cluster();
-    let handover = handover(&seen).unwrap();
+    let primary_move = primary_move(&seen).unwrap();
     server_of(&mut seen, 0).read_only = true;
     for lacks in ["0-10-3513", "0-11-3514", ""] {
         for ordinal in [1, 2] {
             let mut seen = seen.clone();
             let server = server_of(&mut seen, ordinal);
             (server.gtid.slave_pos, server.gtid.binlog_pos) = (lacks.parse().unwrap(), lacks.parse().unwrap());
-            let why = ids(&handover, &seen).unwrap_err();
+            let why = ids(&primary_move, &seen).unwrap_err();
             assert_eq!(why, format!("db-{ordinal} has not applied all that db-0 has written"));
         }
     }
     server_of(&mut seen, 0).gtid.binlog_pos = "".parse().unwrap();
-    assert!(ids(&handover, &seen).unwrap_err().contains("is not known"), "an empty position proves nothing");
+    assert!(ids(&primary_move, &seen).unwrap_err().contains("is not known"), "an empty position proves nothing");
     let mut both = cluster();
     let server = server_of(&mut both, 1);
     (server.read_only, server.channels) = (false, Vec::new());
-    assert!(ids(&handover, &both).unwrap_err().contains("are both writable"));
+    assert!(ids(&primary_move, &both).unwrap_err().contains("are both writable"));
 }
 
 #[test]
 fn a_server_that_was_told_to_replicate_is_waited_for() {
     let mut seen = cluster();
-    let handover = handover(&seen).unwrap();
+    let primary_move = primary_move(&seen).unwrap();
     for _ in 0..2 {
-        let step = handover.left(&seen).unwrap().remove(0);
+        let step = primary_move.left(&seen).unwrap().remove(0);
         act(&mut seen, &step);
     }
     server_of(&mut seen, 0).channels[0].io = IoThread::Connecting;
-    assert_eq!(ids(&handover, &seen).unwrap_err(), "db-0 does not replicate from db-1 yet");
+    assert_eq!(ids(&primary_move, &seen).unwrap_err(), "db-0 does not replicate from db-1 yet");
     server_of(&mut seen, 0).channels[0].io = IoThread::No;
-    assert_eq!(ids(&handover, &seen).unwrap()[0], "follow db-1", "it was not started");
+    assert_eq!(ids(&primary_move, &seen).unwrap()[0], "follow db-1", "it was not started");
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
     let refused = |change: &dyn Fn(&mut Snapshot)| {
         let mut seen = cluster();
         change(&mut seen);
-        self::handover(&seen).unwrap_err().because().to_owned()
+        self::primary_move(&seen).unwrap_err().because().to_owned()
     };
     assert!(refused(&|seen| *selector(seen) = "db-2".to_owned()).contains("no Service selects db-0"));
     let channel = |change: fn(&mut Channel)| refused(&|seen| change(&mut server_of(seen, 1).channels[0]));
@@ -202,7 +202,7 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
         server_of(&mut seen, 2).channels[0].source_host = "db-primary".to_owned();
         // The two servers know each other, so it is the primary, whatever its name.
         server_of(&mut seen, 0).replica_hosts = vec![ReplicaHost { server_id, host: String::new() }];
-        self::handover(&seen)
+        self::primary_move(&seen)
     };
     assert!(by_service(true).is_ok(), "db-2 can be given the name of the pod");
     assert!(by_service(false).unwrap_err().because().contains("no headless Service db provides"));
@@ -212,46 +212,46 @@ fn what_cannot_be_moved_is_refused_before_anything_is_done() {
         seen
     };
     for wrong in ["0-11-9", ""] {
-        let obstacle = handover(&current(wrong)).unwrap_err();
+        let obstacle = primary_move(&current(wrong)).unwrap_err();
         assert!(obstacle.because().contains("gtid_current_pos of db-0"), "{obstacle:?}");
     }
     // A client wrote between two queries to the server. When no client can write any more, the positions must be equal.
     let mut written = current("0-10-3513");
-    let handover = handover(&written).unwrap();
+    let primary_move = primary_move(&written).unwrap();
     server_of(&mut written, 0).read_only = true;
-    assert!(ids(&handover, &written).unwrap_err().contains("gtid_current_pos of db-0"));
+    assert!(ids(&primary_move, &written).unwrap_err().contains("gtid_current_pos of db-0"));
     assert!(refused(&|seen| server_of(seen, 1).binlog.logs_replicated = false).contains("log_slave_updates"));
     let mut unseen = cluster();
     unseen.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
-    assert!(Handover::of(&unseen, Ordinal(0), Ordinal(1), BTreeSet::new()).is_err());
+    assert!(PrimaryMove::of(&unseen, Ordinal(0), Ordinal(1), BTreeSet::new()).is_err());
 }
 
 /// The command was killed after it made the primary read-only, and another server was promoted by hand, as `status` advises (MDB301).
 #[test]
 fn no_server_is_made_writable_while_another_one_is() {
     let mut seen = cluster();
-    let handover = handover(&seen).unwrap();
-    let done = [begun(&close(&seen, Ordinal(0)))];
+    let primary_move = primary_move(&seen).unwrap();
+    let done = [begun(&make_read_only(&seen, Ordinal(0)))];
     server_of(&mut seen, 0).read_only = true;
-    let open = |ordinal: u32| {
+    let with_writable = |ordinal: u32| {
         let mut seen = seen.clone();
         let server = server_of(&mut seen, ordinal);
         (server.read_only, server.channels) = (false, Vec::new());
         seen
     };
     // The intended server is the primary: it stays so, and the others replicate from it.
-    let theirs = open(1);
-    assert_eq!(handover.called_off(&theirs, &done), []);
-    for steps in [handover.taken_back(&theirs, &done).unwrap(), handover.left(&theirs).unwrap()] {
+    let theirs = with_writable(1);
+    assert_eq!(primary_move.called_off(&theirs, &done), []);
+    for steps in [primary_move.taken_back(&theirs, &done).unwrap(), primary_move.left(&theirs).unwrap()] {
         let ids: Vec<&str> = steps.iter().map(|step| step.id.as_str()).collect();
         assert_eq!(ids, ["follow db-1", "lead clients to db-1", "note db-1"]);
     }
-    let another = open(2);
-    assert_eq!(handover.called_off(&another, &done), []);
-    assert!(handover.taken_back(&another, &done).unwrap_err().contains("db-2 is writable, so db-0 must not"));
-    assert!(ids(&handover, &another).unwrap_err().contains("db-2 is writable, so db-1 must not"));
-    assert_eq!(handover.closed(&another, &done), None, "another one is writable");
-    assert!(handover.closed(&seen, &done).unwrap().contains("until `operation abort`"));
+    let another = with_writable(2);
+    assert_eq!(primary_move.called_off(&another, &done), []);
+    assert!(primary_move.taken_back(&another, &done).unwrap_err().contains("db-2 is writable, so db-0 must not"));
+    assert!(ids(&primary_move, &another).unwrap_err().contains("db-2 is writable, so db-1 must not"));
+    assert_eq!(primary_move.closed(&another, &done), None, "another one is writable");
+    assert!(primary_move.closed(&seen, &done).unwrap().contains("until `operation abort`"));
     // Replication that was set up but never started is started.
     let mut told = theirs.clone();
     for ordinal in [0, 2] {
@@ -260,49 +260,49 @@ fn no_server_is_made_writable_while_another_one_is() {
         (channel.io, channel.sql_running) = (IoThread::No, false);
         server_of(&mut told, ordinal).channels = vec![channel];
     }
-    assert_eq!(handover.taken_back(&told, &done).unwrap()[0].id, "follow db-1");
+    assert_eq!(primary_move.taken_back(&told, &done).unwrap()[0].id, "follow db-1");
     // No server replicates any more, so none has the account: the primary is noted without that.
-    let mut two = open(1);
+    let mut two = with_writable(1);
     server_of(&mut two, 2).channels.clear();
-    assert_eq!(handover.taken_back(&two, &done).unwrap()[0].id, "lead clients to db-1");
+    assert_eq!(primary_move.taken_back(&two, &done).unwrap()[0].id, "lead clients to db-1");
 }
 
 /// Every server had everything when the promotion began, so no client waits for a server that has stopped since.
 #[test]
 fn a_promotion_that_has_begun_waits_for_no_other_server() {
     let mut seen = cluster();
-    let mut handover = handover(&seen).unwrap();
-    while let Some(step) = handover.left(&seen).unwrap().first().filter(|step| step.id != "promote db-1") {
+    let mut primary_move = primary_move(&seen).unwrap();
+    while let Some(step) = primary_move.left(&seen).unwrap().first().filter(|step| step.id != "promote db-1") {
         act(&mut seen, step);
     }
-    let done = [begun(&close(&seen, Ordinal(0)))];
-    handover.promoting = true;
+    let done = [begun(&make_read_only(&seen, Ordinal(0)))];
+    primary_move.promoting = true;
     for gone in [0, 2] {
         let mut seen = seen.clone();
         silence(&mut seen, gone);
-        assert_eq!(ids(&handover, &seen).unwrap(), ["promote db-1", "note db-1"]);
-        assert!(handover.closed(&seen, &done).unwrap().contains("until `operation resume`"));
-        assert_eq!(handover.taken_back(&seen, &done), handover.left(&seen));
+        assert_eq!(ids(&primary_move, &seen).unwrap(), ["promote db-1", "note db-1"]);
+        assert!(primary_move.closed(&seen, &done).unwrap().contains("until `operation resume`"));
+        assert_eq!(primary_move.taken_back(&seen, &done), primary_move.left(&seen));
         // And when it is: an abort waits neither for a server that does not respond, nor for one with transactions of its own.
-        let promote = handover.left(&seen).unwrap().remove(0);
+        let promote = primary_move.left(&seen).unwrap().remove(0);
         act(&mut seen, &promote);
-        assert!(ids(&handover, &seen).is_err(), "it continues only when all respond");
-        assert_eq!(handover.taken_back(&seen, &done).unwrap().last().unwrap().id, "note db-1");
+        assert!(ids(&primary_move, &seen).is_err(), "it continues only when all respond");
+        assert_eq!(primary_move.taken_back(&seen, &done).unwrap().last().unwrap().id, "note db-1");
     }
-    let promote = handover.left(&seen).unwrap().remove(0);
+    let promote = primary_move.left(&seen).unwrap().remove(0);
     act(&mut seen, &promote);
     server_of(&mut seen, 0).gtid.binlog_state = "0-10-3515".parse().unwrap();
-    assert!(ids(&handover, &seen).unwrap_err().contains("`operation abort`"));
-    assert_eq!(handover.taken_back(&seen, &done).unwrap().last().unwrap().id, "note db-1");
+    assert!(ids(&primary_move, &seen).unwrap_err().contains("`operation abort`"));
+    assert_eq!(primary_move.taken_back(&seen, &done).unwrap().last().unwrap().id, "note db-1");
 }
 
 /// A server that does not respond may be read-only.
 #[test]
 fn an_abort_makes_the_old_primary_writable_even_if_it_does_not_respond() {
     let mut seen = cluster();
-    let handover = handover(&seen).unwrap();
-    let done = [begun(&close(&seen, Ordinal(0)))];
+    let primary_move = primary_move(&seen).unwrap();
+    let done = [begun(&make_read_only(&seen, Ordinal(0)))];
     silence(&mut seen, 0);
-    assert_eq!(handover.called_off(&seen, &[]), [], "it was not made read-only");
-    assert_eq!(handover.called_off(&seen, &done)[0].id, "promote db-0");
+    assert_eq!(primary_move.called_off(&seen, &[]), [], "it was not made read-only");
+    assert_eq!(primary_move.called_off(&seen, &done)[0].id, "promote db-0");
 }

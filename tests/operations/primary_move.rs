@@ -35,7 +35,7 @@ pub(super) fn stands(world: &Shared) -> Stands {
     let cluster = world.cluster("db");
     let (images, image, partition, clients) = (cluster.images(), cluster.image.clone(), cluster.partition, cluster.clients);
     let replication = cluster.as_replication();
-    assert!(replication.most_open <= 1, "two servers took writes");
+    assert!(replication.most_writable <= 1, "two servers took writes");
     let positions: BTreeSet<String> = (0..3).map(|ordinal| replication.variables(ordinal)["gtid_binlog_pos"].clone()).collect();
     let source = |ordinal| match &replication.server(ordinal).channel {
         None => "nobody".to_owned(),
@@ -95,12 +95,12 @@ async fn the_lowest_ordinal_becomes_the_primary_before_any_pod_is_replaced() {
         for seen in [&run.stdout, &run.stderr, &dry.stdout, &dry.stderr, &kept, &*sent.lock().unwrap()] {
             assert!(!seen.contains(SECRET), "the password is seen: {seen}");
         }
-        insta::assert_snapshot!("handover_dry_run", dry.text(&server));
+        insta::assert_snapshot!("primary_move_dry_run", dry.text(&server));
     }
     let world = second_leads(true);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, UPGRADE, 0).await;
-    insta::assert_snapshot!("handover", without_waits(&run.stderr));
+    insta::assert_snapshot!("primary_move", without_waits(&run.stderr));
 }
 
 #[tokio::test]
