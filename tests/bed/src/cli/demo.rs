@@ -89,7 +89,7 @@ pub fn run(bed: &Bed, args: &Args) -> Result<ExitCode> {
     let mut status = bed.run(&["kubectl", "mariadb", "status", "-n", namespace, NAME]);
     equip(&mut status, bed, plugin.parent())?;
     let ended = status.status().context("kubectl cannot be started")?;
-    go_on(bed, namespace);
+    print_next_steps(bed, namespace);
     Ok(code_of(ended))
 }
 
@@ -188,12 +188,12 @@ fn code_of(status: std::process::ExitStatus) -> ExitCode {
     status.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
 }
 
-fn go_on(bed: &Bed, namespace: &str) {
+fn print_next_steps(bed: &Bed, namespace: &str) {
     let name = bed.layout().name();
     let cargo_bed = if name == "bed" { String::from("cargo bed") } else { format!("cargo bed --name {name}") };
     println!(
         "
-How to go on:
+Next steps:
   {cargo_bed} shell                      a shell with kubectl and kubectl mariadb; the cluster is in namespace {namespace}
   {cargo_bed} shell -- kubectl mariadb status -n {namespace} {NAME}
 Break something and look again:
