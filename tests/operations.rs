@@ -275,7 +275,9 @@ async fn an_operation_that_is_being_carried_out_is_not_taken_over() {
     let (first, ()) = tokio::join!(beating(&server), other);
     assert_eq!(first.exit, 130, "{}{}", first.stdout, first.stderr);
     assert!(first.stderr.contains("stopping after this step; press Ctrl-C again to exit at once"), "{}", first.stderr);
-    assert!(first.stdout.starts_with("Stopped after `stop db-2`. The stop of db is unfinished."), "{}", first.stdout);
+    let message = first.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(message.starts_with("Stopped after the step \"stop db-2, and wait"), "{message}");
+    assert!(message.contains("The stop of db is unfinished."), "{message}");
     played(&server, RESUME, 0).await;
     assert_eq!(standing(&world), down());
 }

@@ -63,7 +63,9 @@ async fn a_member_that_cannot_be_marked_is_not_started_and_joins_when_its_volume
         world.lock().helpers.unwritable.insert(2);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, ACCEPTED, 1).await;
-        assert!(run.text(&server).contains("the step `mark db-2` failed: grastate.dat of db-2"), "{}", run.text(&server));
+        let message = run.text(&server).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(message.contains("the step \"mark the data of db-2"), "{message}");
+        assert!(message.contains("\" failed: grastate.dat of db-2"), "{message}");
         assert_eq!(standing(&world), (1, 1, false, vec![vec![0, 1]]), "{}", run.stderr);
         let resumed = played(&server, RESUME, 1).await;
         assert_eq!(standing(&world).3, [[0, 1]], "{}", resumed.stderr);

@@ -202,7 +202,7 @@ impl Run<'_> {
             return Err(leave(held, OperationEnd::Stopped { after: last }).await);
         }
         if self.is_late() && !at_once {
-            let why = format!("the step `{}` was not begun", step.id);
+            let why = format!("the step \"{}\" was not started", step.say);
             return Err(self.timed_out(held, &why).await);
         }
         let joins = operation.goal.bootstraps() && step.act.only_starts();

@@ -163,7 +163,7 @@ impl Run<'_> {
         let closed = self.give_back(held).await?.map_or_else(String::new, |closed| format!("; {closed}"));
         let undone = matches!(denied, Denied::Undone(_));
         let kind = if matches!(denied, Denied::Forbidden(_)) { Kind::Forbidden } else { Kind::Other };
-        let failure = Failure::new(kind, format!("the step `{}` failed: {why}{closed}", step.id));
+        let failure = Failure::new(kind, format!("the step \"{}\" failed: {why}{closed}", step.say));
         // If nothing was changed, there is nothing to complete, and other operations do not have to wait.
         let begun = held.journal.current.iter().flat_map(|operation| &operation.begun);
         if !begun.clone().all(|begun| !begun.act.nature().changes || (undone && begun.id == step.id)) {

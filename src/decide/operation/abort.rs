@@ -46,7 +46,7 @@ pub fn forward(seen: &Snapshot, operation: &Operation, mut refusal: Refusal) -> 
 
 fn no_return(seen: &Snapshot, operation: &Operation) -> Refusal {
     let name = &seen.target.name;
-    let step = operation.begun.iter().find(|step| step.no_return).map_or("", |step| step.id.as_str());
+    let step = operation.begun.iter().find(|step| step.no_return).map_or("", |step| operation.describe_step(&step.id));
     let forward = match operation.goal {
         Goal::Stop => "complete it, then start the cluster",
         Goal::Start | Goal::Recover | Goal::Bootstrap => "complete it, then stop the cluster",

@@ -139,6 +139,12 @@ impl Operation {
         self.task.own()?.left_closed(seen, &self.begun)
     }
 
+    /// What a step does, for messages. A step that is not in the confirmed plan has only its id.
+    #[must_use]
+    pub fn describe_step<'a>(&'a self, id: &'a str) -> &'a str {
+        self.plan.steps.iter().find(|step| step.id == id).map_or(id, |step| &step.say)
+    }
+
     /// Whether it can still be aborted.
     #[must_use]
     pub fn can_abort(&self) -> bool {

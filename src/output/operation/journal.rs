@@ -132,13 +132,10 @@ impl JournalStatus {
 }
 
 fn current(operation: &journal::Operation) -> CurrentOperation {
-    let begun = operation.begun.iter().map(|step| {
-        let planned = operation.plan.steps.iter().find(|planned| planned.id == step.id);
-        StepStatus {
-            id: step.id.clone(),
-            state: if step.done { "done" } else { "begun" }.to_owned(),
-            does: planned.map_or_else(|| step.id.clone(), |planned| planned.say.clone()),
-        }
+    let begun = operation.begun.iter().map(|step| StepStatus {
+        id: step.id.clone(),
+        state: if step.done { "done" } else { "begun" }.to_owned(),
+        does: operation.describe_step(&step.id).to_owned(),
     });
     let is_begun = |id: &str| operation.begun.iter().any(|step| step.id == id);
     let open = operation.plan.steps.iter().filter(|step| !operation.aborting && !is_begun(&step.id));

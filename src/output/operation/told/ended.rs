@@ -57,7 +57,8 @@ impl OperationMessages<'_> {
                     .fold(self.done(operation, journal, &seen), Ended::note)
             }
             OperationEnd::Stopped { after } => {
-                let after = after.map_or_else(|| "before the first step".to_owned(), |step| format!("after `{step}`"));
+                let step = after.as_deref().map(|id| operation.map_or(id, |operation| operation.describe_step(id)));
+                let after = step.map_or_else(|| "before the first step".to_owned(), |step| format!("after the step \"{step}\""));
                 ways(self.end("interrupted", Exit::Interrupted, format!("Stopped {after}. The {verb} of {name} is unfinished.")))
             }
             OperationEnd::OnHold { bootstrap_node, container } => self.on_hold(bootstrap_node, &container),

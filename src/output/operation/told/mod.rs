@@ -226,10 +226,7 @@ impl OperationMessages<'_> {
         let last = operation.begun.last();
         let state = last.map_or_else(
             || "no step was started".to_owned(),
-            |begun| {
-                let planned = operation.plan.steps.iter().find(|step| step.id == begun.id);
-                format!("the last started step: {}", planned.map_or(&begun.id, |step| &step.say))
-            },
+            |begun| format!("the last started step: {}", operation.describe_step(&begun.id)),
         );
         let ways = if operation.can_abort() {
             format!("continue: {}; undo: {}", self.resume(), self.abort())
