@@ -18,7 +18,7 @@ pub mod observe;
 pub mod output;
 pub mod process;
 
-use cli::backup::{Backup, BackupVerb};
+use cli::backup::{BackupArgs, BackupVerb};
 use cli::galera::{GaleraArgs, GaleraVerb};
 use cli::pvc::{Pvc, PvcVerb};
 use cli::{Request, Verb};
@@ -80,11 +80,14 @@ fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Ex
         Verb::Pvc(Pvc { verb: PvcVerb::Prune(args) }) => commands::pvc::prune(request, args, process, printer),
         Verb::Pvc(Pvc { verb: PvcVerb::Expand(args) }) => commands::pvc::expand(request, args, process, printer),
         Verb::Restore(args) => commands::operation::restore(request, args, process, printer),
-        Verb::Backup(Backup { verb: BackupVerb::Create(args) }) => commands::backup::create(request, args, process, printer),
-        Verb::Backup(Backup { verb: BackupVerb::List(args) }) => commands::backup::list(request, args, process, printer),
-        Verb::Backup(Backup { verb: BackupVerb::Verify(args) }) => commands::backup::verify(request, args, process, printer),
-        Verb::Backup(Backup { verb: BackupVerb::Errant(args) }) => commands::backup::errant(request, args, process, printer),
-        Verb::Backup(Backup { verb: BackupVerb::Extract(args) }) => commands::backup::extract(request, args, process, printer),
+        Verb::Backup(BackupArgs { verb: BackupVerb::Create(args) }) => commands::backup::create(request, args, process, printer),
+        Verb::Backup(BackupArgs { verb: BackupVerb::List(args) }) => commands::backup::list(request, args, process, printer),
+        Verb::Backup(BackupArgs { verb: BackupVerb::Show(args) }) => commands::backup::show(request, args, process, printer),
+        Verb::Backup(BackupArgs { verb: BackupVerb::Verify(args) }) => commands::backup::verify(request, args, process, printer),
+        Verb::Backup(BackupArgs { verb: BackupVerb::Errant(args) }) => commands::backup::errant(request, args, process, printer),
+        Verb::Backup(BackupArgs { verb: BackupVerb::Extract(args) }) => {
+            commands::backup::extract(request, args, process, printer)
+        }
         Verb::VerifyData(args) => commands::verify_data::run(request, args, process, printer),
         Verb::Operation(args) => commands::operation::operations(request, &args.verb, process, printer),
         Verb::Status(args) => commands::status::run(request, args, process, printer),

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::json;
+
 use crate::support::bucket::Store;
 use crate::support::program::{QUICK, Run, run, run_in, run_quickly};
 use crate::support::server::Server;
@@ -218,4 +220,69 @@ async fn a_restore_that_stops_halfway_can_be_reverted() {
     assert_eq!(aborted.exit, 0, "{}{}", aborted.stdout, aborted.stderr);
     assert_eq!(world.lock().cluster("db").databases.hold, "newer rows");
     assert!(!world.lock().cluster("db").as_replication().takes_no_writes());
+}
+
+#[tokio::test]
+async fn only_a_snapshot_that_was_taken_under_the_lock_is_a_backup() {
+    let world = replicating();
+    let server = world.serve().await;
+    let create = ["backup", "create", "db", "--to", "volumesnapshot/monday"];
+    world.lock().backups.snapshot_error = Some("no default snapshot class");
+    let failed = ended(&server, &create).await;
+    assert!(failed.exit == 1 && failed.stderr.contains("no default snapshot class"), "{}", failed.stderr);
+    assert!(world.lock().backups.snapshots.is_empty());
+    world.lock().backups.snapshot_error = None;
+    insta::assert_snapshot!("snapshot", ended(&server, &create).await.text(&server));
+    assert_eq!(ended(&server, &create).await.exit, 1, "it exists");
+    let verify = ["backup", "verify", "volumesnapshot/monday", "--level", "start"];
+    assert_eq!((ended(&server, &verify[..3]).await.exit, ended(&server, &verify).await.exit), (4, 0));
+    // As a killed command leaves it.
+    world.lock().backups.snapshots.get_mut("monday").unwrap()["metadata"]["annotations"]["kubectl-mariadb/backup"] =
+        json!("incomplete");
+    assert!(ended(&server, &["backup", "list", "volumesnapshot/"]).await.stdout.contains("incomplete"));
+    assert_eq!(ended(&server, &verify).await.exit, 1);
+}
+
+#[tokio::test]
+async fn flags_that_contradict_each_other_are_refused() {
+    let server = replicating().serve().await;
+    for flags in
+        ["--method snapshot --to a", "--method physical --to volumesnapshot/a", "--snapshot-class a", "--to backup/a -D shop"]
+    {
+        let args: Vec<&str> = ["backup", "create", "db"].into_iter().chain(flags.split(' ')).collect();
+        assert_eq!(ended(&server, &args).await.exit, 2, "{flags}");
+    }
+}
+
+#[tokio::test]
+async fn a_dump_of_another_program_is_restored_only_through_a_temporary_server() {
+    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
+    let (server, file) = (world.serve().await, folder.path().join("backup.2026-01-02T03:00:00Z.sql"));
+    for (rows, exit, afterwards) in [("damaged rows", 1, "all rows"), ("older rows", 0, "older rows")] {
+        fs::write(&file, rows).unwrap();
+        assert_eq!(with(&server, &["backup", "verify"], &file).await.exit, 4, "it has no checksum");
+        let run = with(&server, &["restore", "db", "-y", "--from"], &file).await;
+        assert_eq!((run.exit, world.lock().cluster("db").databases.hold.as_str()), (exit, afterwards), "{}", run.stderr);
+    }
+}
+
+#[tokio::test]
+async fn a_missing_backup_and_a_failed_schedule_are_unhealthy() {
+    let world = replicating();
+    let (server, show) = (world.serve().await, ["backup", "show", "db"]);
+    assert_eq!(ended(&server, &show).await.exit, 3);
+    ended(&server, &["backup", "create", "db", "--method", "snapshot"]).await;
+    assert_eq!(ended(&server, &show).await.exit, 0);
+    let cron_job = |name: &str, command: &str| {
+        let pod = json!({"containers": [{"command": ["sh", "-c", command]}], "volumes": [{"persistentVolumeClaim": {"claimName": "backups"}}]});
+        json!({
+            "metadata": {"name": name}, "spec": {"schedule": "0 3 * * *", "jobTemplate": {"spec": {"template": {"spec": pod}}}},
+            "status": {"lastScheduleTime": "2026-01-02T03:00:00Z", "lastSuccessfulTime": "2025-12-11T03:02:00Z"},
+        })
+    };
+    world.lock().backups.cron_jobs =
+        vec![cron_job("nightly", "mariadb-dump -hdb-1.db -A"), cron_job("other", "mariadb-dump -h crm -A")];
+    insta::assert_snapshot!("show", ended(&server, &show).await.text(&server));
+    world.lock().denied.insert("list cronjobs");
+    assert_eq!(ended(&server, &show).await.exit, 4);
 }

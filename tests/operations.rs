@@ -21,6 +21,7 @@ mod primary_move;
 mod rebuild;
 mod recover;
 mod refusals;
+mod replace;
 mod replica;
 mod scale;
 mod screens;

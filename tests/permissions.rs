@@ -55,6 +55,12 @@ impl Command {
     }
 }
 
+fn failing_storage() -> Shared {
+    let world = replicating();
+    world.lock().backups.snapshot_error = Some("quota exceeded");
+    world
+}
+
 fn galera() -> Shared {
     World::with([Cluster::galera("shop", "db", 3)])
 }
@@ -180,6 +186,7 @@ const STOP: &[&str] = &["stop", "db", "--yes"];
 const UPGRADE: &[&str] = &["upgrade", "db", "--image", "mariadb:11.8.9", "--yes"];
 /// Stands for a file that each run has for itself.
 const FILE: &str = "FILE";
+const SNAPSHOT: &[&str] = &["backup", "create", "db", "--to", "volumesnapshot/a"];
 const BACKUP: &[&str] = &["backup", "create", "db", "--to", FILE];
 const SUSPEND: &[&str] = &["suspend", "db", "--yes"];
 
@@ -233,9 +240,19 @@ const COMMANDS: &[Command] = &[
     Command::new("failover NAME (the primary hangs)", &["failover", "db", "--yes", "--timeout", "20s"], hangs),
     Command::new("backup create NAME", BACKUP, replicating),
     Command::new("backup create NAME (on a PVC)", &["backup", "create", "db", "--to", "pvc/backups/a"], replicating),
+    Command::new("backup create NAME --method snapshot", SNAPSHOT, replicating),
+    Command::new("backup create NAME --method snapshot (that fails)", SNAPSHOT, failing_storage),
+    Command::new("backup list volumesnapshot/", &["backup", "list", "volumesnapshot/"], replicating),
+    Command::new("backup show NAME", &["backup", "show", "db"], replicating),
     Command::new("backup list pvc/NAME", &["backup", "list", "pvc/backups"], replicating),
     Command::new("backup verify FILE --level start", &["backup", "verify", FILE, "--level", "start"], replicating).after(BACKUP),
     Command::new("backup errant POD", &["backup", "errant", "db-2", "--to", FILE], diverged),
+    Command::new(
+        "restore NAME --method physical",
+        &["restore", "db", "--method", "physical", "--from", "volumesnapshot/a", "--yes"],
+        replicating,
+    )
+    .after(SNAPSHOT),
     Command::new("restore NAME", &["restore", "db", "--from", FILE, "--yes"], replicating).after(BACKUP),
     Command::new("verify-data NAME", &["verify-data", "db"], replicating),
     Command::new("pvc list (all of a namespace)", &["pvc", "list"], fleet),
@@ -278,7 +295,7 @@ async fn permissions_of(command: &Command, denied: Option<&Permission>) -> (u8, 
         let first = own(command.first);
         let first: Vec<&str> = first.iter().map(String::as_str).collect();
         assert_eq!(run_quickly(&world.serve().await, &first).await.exit, 0, "{first:?}");
-        if command.first == BACKUP {
+        if command.first[0] == "backup" {
             // The record of this backup: a later command cannot rely on it.
             drop(std::mem::take(&mut world.lock().config_maps));
         }

@@ -2,7 +2,7 @@
 
 use kube::api::{DeleteParams, Preconditions, PropagationPolicy};
 use kube::core::Request;
-use kube::core::params::PostParams;
+use kube::core::params::{ListParams, PostParams};
 use serde_json::{Value, json};
 
 use crate::failure::Kind;
@@ -10,7 +10,7 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 use crate::model::operator::{ApiGroup, BackupKind};
 
-use super::objects::served;
+use super::objects::{list, served};
 use super::trouble::Trouble;
 use super::{Api, ApiRequest, raw};
 
@@ -27,6 +27,7 @@ pub enum Resource {
     StatefulSets,
     Claims,
     Services,
+    VolumeSnapshots,
     /// `MariaDB` objects of mariadb-operator.
     MariaDbs(ApiGroup),
     /// `Backup` and `PhysicalBackup` objects of mariadb-operator.
@@ -43,6 +44,7 @@ impl Resource {
             Self::StatefulSets => ("/apis/apps/v1", "statefulsets"),
             Self::Claims => ("/api/v1", "persistentvolumeclaims"),
             Self::Services => ("/api/v1", "services"),
+            Self::VolumeSnapshots => ("/apis/snapshot.storage.k8s.io/v1", "volumesnapshots"),
             Self::MariaDbs(group) => (served(group), "mariadbs"),
             Self::Backups(group, kind) => (served(group), kind.resource()),
         };
@@ -125,6 +127,14 @@ pub async fn create(api: &Api, what: Resource, namespace: &str, object: &Value, 
 /// [`Denied::Gone`]: there is none.
 pub async fn read(api: &Api, what: Resource, namespace: &str, name: &str) -> Result<Value, Denied> {
     api.get(&what.ask("get", namespace, Some(name))).await.map_err(Denied::from)
+}
+
+/// All objects of a kind.
+///
+/// # Errors
+/// [`Denied::Gone`]: the API server does not know the kind.
+pub async fn read_all(api: &Api, what: Resource, namespace: &str) -> Result<Vec<Value>, Denied> {
+    Ok(list(api, &what.ask("list", namespace, None), ListParams::default()).await?)
 }
 
 /// The current state of one pod.

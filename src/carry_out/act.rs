@@ -99,6 +99,7 @@ impl Hands<'_> {
                 Box::pin(self.place(seen, *ordinal, datadir, Some(mark), dry_run)).await?;
             }
             Action::Discard { ordinal, datadir } => Box::pin(self.place(seen, *ordinal, datadir, None, dry_run)).await?,
+            Action::Files { volumes, action } => Box::pin(self.files(seen, volumes, action, dry_run)).await?,
             Action::Park { ordinal } => Box::pin(self.park(seen, *ordinal, dry_run)).await?,
             Action::Unpark { ordinal } => self.unpark(seen, *ordinal, dry_run).await?,
             Action::Steer { to, .. } => self.steer(seen, to, dry_run).await?,

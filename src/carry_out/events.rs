@@ -59,6 +59,16 @@ impl Hands<'_> {
     }
 }
 
+/// Enables the events that a physical restore has marked with originator 0.
+pub(super) async fn enable_restored(connection: &mut Connection) -> Result<(), Denied> {
+    if is_available(connection).await? {
+        connection.tell(PLAIN).await?;
+        connection.tell(UNLOGGED).await?;
+        connection.tell(&change("STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = 0", "ENABLE")).await?;
+    }
+    Ok(())
+}
+
 /// With `event_scheduler=DISABLED`, no statement about events is accepted, and none runs.
 async fn is_available(connection: &mut Connection) -> Result<bool, Denied> {
     let rows = connection.tell("SELECT @@GLOBAL.event_scheduler").await?;

@@ -24,7 +24,7 @@ fn destination() -> impl TypedValueParser<Value = Destination> {
 /// Back up a cluster; list, check and convert backups
 #[derive(Args, Clone, Debug)]
 #[command(disable_help_subcommand = true)]
-pub struct Backup {
+pub struct BackupArgs {
     #[command(subcommand)]
     pub verb: BackupVerb,
 }
@@ -33,6 +33,7 @@ pub struct Backup {
 pub enum BackupVerb {
     Create(Create),
     List(List),
+    Show(ShowArgs),
     Verify(Verify),
     Extract(Extract),
     Errant(SaveErrant),
@@ -43,20 +44,24 @@ pub enum BackupVerb {
 /// The backup is made on a replica, or on a Galera member, while clients continue to read and write.
 ///
 /// A logical backup is a dump in SQL. It contains tables, views, routines, events and triggers, but no accounts. A physical one is a copy of
-/// all files of the server, made by mariadb-backup: faster for large databases, and the only kind that `--to-time` accepts.
+/// all files of the server, made by mariadb-backup: faster for large databases. A snapshot is a VolumeSnapshot of the server's PVC, taken
+/// while that server blocks commits. `--to-time` accepts the last two.
 ///
-/// The backup appears when it is complete. Its description is stored beside it as FILE.json: `backup verify` and `restore` require it.
+/// The backup appears when it is complete. Its description is stored beside it as FILE.json, with its checksum and position.
 #[derive(Args, Clone, Debug)]
 pub struct Create {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
-    /// Local file to create, pvc/NAME[/FILE] or s3://BUCKET/KEY. backup/NAME or physicalbackup/NAME: mariadb-operator makes the backup now,
-    /// as this object of it describes
+    /// Local file to create, pvc/NAME[/FILE], s3://BUCKET/KEY or volumesnapshot/NAME. backup/NAME or physicalbackup/NAME: mariadb-operator
+    /// makes the backup now, as this object of it describes [default: a local file or a snapshot, named by cluster and time]
     #[arg(id = "new_file", long = "to", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = destination())]
-    pub to: Destination,
-    /// How the backup is made
-    #[arg(long, value_enum, default_value_t)]
-    pub method: Method,
+    pub to: Option<Destination>,
+    /// How the backup is made [default: logical, or snapshot for volumesnapshot/NAME]
+    #[arg(long, value_enum)]
+    pub method: Option<BackupMethod>,
+    /// VolumeSnapshotClass of a snapshot [default: the default class]
+    #[arg(long, value_name = "NAME")]
+    pub snapshot_class: Option<String>,
     /// Server to back up [default: a replica, or a Synced member]
     #[arg(id = "pod", long = "from", value_name = "POD")]
     pub from: Option<PodName>,
@@ -68,11 +73,24 @@ pub struct Create {
     pub timeout: Duration,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Method {
-    #[default]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum BackupMethod {
     Logical,
     Physical,
+    Snapshot,
+}
+
+/// Show the last backup of a cluster, its schedules, and the times that can be restored
+///
+/// Schedules are the Backup and PhysicalBackup objects of mariadb-operator, and CronJobs that mention a backup and the cluster. The exit
+/// code is 3 if no backup is known, or if a schedule has failed or is late.
+#[derive(Args, Clone, Debug)]
+pub struct ShowArgs {
+    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    pub target: Option<TargetName>,
+    /// Show the times that can be restored from this backup [default: the last one of `backup create`]
+    #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = place())]
+    pub from: Option<Place>,
 }
 
 /// List the backups in a folder, on a PVC or in a bucket, the newest first
@@ -80,7 +98,7 @@ pub enum Method {
 /// A file whose size differs from its description is marked; `backup verify` also compares its checksum.
 #[derive(Args, Clone, Debug)]
 pub struct List {
-    /// Folder with files of `backup create`, pvc/NAME or s3://BUCKET/PREFIX [default: the current folder]
+    /// Local folder, pvc/NAME, s3://BUCKET/PREFIX or volumesnapshot/ [default: the current folder]
     #[arg(value_hint = ValueHint::DirPath, value_parser = place())]
     pub folder: Option<Place>,
     #[command(flatten)]
@@ -102,9 +120,12 @@ pub struct Beside {
 }
 
 /// Check that a backup is complete, or that a server starts on it
+///
+/// Snapshots have no checksum, nor have the files of mariadb-operator and other programs (`*.sql`, `*.xb`, also compressed): they require
+/// `--level start`.
 #[derive(Args, Clone, Debug)]
 pub struct Verify {
-    /// The file that `backup create` has made, pvc/NAME/FILE or s3://BUCKET/KEY
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME
     #[arg(value_hint = ValueHint::FilePath, value_parser = place())]
     pub file: Place,
     /// How much is checked
@@ -119,6 +140,8 @@ pub enum Level {
     /// The file is as it was made
     #[default]
     Checksum,
+    /// A helper pod extracts a physical backup, and applies its redo log
+    Prepare,
     /// A temporary server is started on the backup, and reads every table
     Start,
 }
@@ -130,7 +153,7 @@ pub enum Level {
 /// With `--to-time`, the changes since the backup are applied first. They come from the binary logs of the running cluster.
 #[derive(Args, Clone, Debug)]
 pub struct Extract {
-    /// The file that `backup create` has made, pvc/NAME/FILE or s3://BUCKET/KEY
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME
     #[arg(value_hint = ValueHint::FilePath, value_parser = place())]
     pub file: Place,
     /// Local file to create

@@ -172,6 +172,14 @@ pub const PAGES: &[ManualPage] = &[
         exits: CHANGES,
     },
     ManualPage {
+        command: "backup show",
+        examples: &[
+            ("Is there a backup, and do the schedules work?", "backup show db"),
+            ("Which times can be restored from one backup?", "backup show db --from pvc/backups/monday"),
+        ],
+        exits: &[Exit::Unhealthy, Exit::Unobserved, Exit::Forbidden],
+    },
+    ManualPage {
         command: "backup verify",
         examples: &[
             ("Is the file as it was made?", "backup verify db.sql"),
@@ -198,7 +206,7 @@ pub const PAGES: &[ManualPage] = &[
     ManualPage {
         command: "restore",
         examples: &[
-            ("Only show what would be replaced", "restore db --from db.sql --dry-run"),
+            ("Only show the plan that replaces all files", "restore db --from pvc/backups/monday --method physical --dry-run"),
             ("Replace the databases by those of the backup", "restore db --from db.sql"),
         ],
         exits: CHANGES,

@@ -92,7 +92,7 @@ pub enum Verb {
     Failover(operation::Failover),
     Scale(operation::ScaleArgs),
     Rebuild(operation::RebuildArgs),
-    Backup(backup::Backup),
+    Backup(backup::BackupArgs),
     Restore(operation::Restore),
     VerifyData(VerifyData),
     Pvc(pvc::Pvc),

@@ -123,20 +123,39 @@ pub struct SwitchoverArgs {
 /// Loads a backup into the running cluster. Clients cannot write meanwhile. What the databases hold now is saved to a local file first:
 /// `operation abort` loads that file again. Other databases, accounts and privileges stay as they are.
 ///
-/// A physical backup, or one with `--to-time`, becomes a dump first, as `backup extract` makes it.
+/// Other backups than dumps of `backup create` become such a dump first, as `backup extract` makes it.
+///
+/// `--method physical` replaces the data directories instead: much faster for large databases, and possible while the servers are down. It
+/// stops the cluster, and archives the old data on new PVCs, which stay until you delete them.
 #[derive(Args, Clone, Debug)]
+#[command(mut_arg("timeout", |timeout| timeout.default_value("0")))]
 pub struct Restore {
-    /// The file that `backup create` has made, pvc/NAME/FILE or s3://BUCKET/KEY
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME
     #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = place(), help_heading = "Changes")]
     pub from: Place,
+    /// How the backup is restored
+    #[arg(long, value_enum, default_value_t, help_heading = "Changes")]
+    pub method: RestoreMethod,
     /// The databases as they were at the end of this second: 2026-12-24T14:31:59Z, or with an offset such as +01:00
     #[arg(long, value_name = "TIME", help_heading = "Changes")]
     pub to_time: Option<Timestamp>,
     /// Local file for what the databases hold now [default: beside a local backup, else in the current folder]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Changes")]
     pub save_to: Option<PathBuf>,
+    /// With --method physical: number of members of a StatefulSet that is scaled to 0
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Changes")]
+    pub replicas: Option<u32>,
     #[command(flatten)]
     pub whole: Whole,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum RestoreMethod {
+    /// Load SQL into the running cluster
+    #[default]
+    Logical,
+    /// Replace the files of all servers by a physical backup or a snapshot
+    Physical,
 }
 
 /// Replace a primary that does not run any more

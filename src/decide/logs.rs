@@ -3,16 +3,50 @@
 use jiff::Timestamp;
 
 use crate::failure::{Failure, Kind};
-use crate::model::backup::{Backup, Method};
+use crate::model::backup::{Backup, Method, Origin};
+use crate::model::binary_log::LogStart;
+use crate::model::gtid::GtidList;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-/// The GTID position from which changes are applied to reach the time `until`.
+/// The binary logs that lead from a backup to the present.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Window {
+    /// The server that has them.
+    pub ordinal: Ordinal,
+    /// The GTID position of the backup.
+    pub since: String,
+}
+
+/// The window, if `until` is in it.
 ///
 /// # Errors
 /// This backup cannot be continued to that time.
-pub fn since(backup: &Backup, until: Timestamp) -> Result<&str, Failure> {
+pub fn window(seen: &Snapshot, backup: &Backup, until: Timestamp) -> Result<Window, Failure> {
+    if until > seen.taken {
+        return Err(Failure::new(Kind::Usage, format!("{until} is in the future: the changes until then are not known")));
+    }
+    let window = Window { since: since(backup, until)?.to_owned(), ordinal: continues(seen, backup)? };
+    hole(seen, &window).map_or(Ok(window), |why| Err(Failure::new(Kind::Refused, why)))
+}
+
+/// What is known to be missing between the backup and the binary logs.
+fn hole(seen: &Snapshot, Window { ordinal, since }: &Window) -> Option<String> {
+    let (server, pod) = (seen.members.get(ordinal)?.server.known().ok()?, seen.pod_name(*ordinal));
+    let (position, end): (GtidList, _) = (since.parse().ok()?, &server.gtid.current_pos);
+    if server.galera.is_none() && !LogStart::after(position.0.values().copied()).reaches(end) {
+        return Some(format!(
+            "{pod} has not reached {since}, the position of the backup: the cluster was restored or created again"
+        ));
+    }
+    let start = server.binlog.start.as_ref()?.known().ok()?;
+    (!start.reaches(&position))
+        .then(|| format!("the backup ends with {since}, and the binary log of {pod} {start}: the changes in between are missing"))
+}
+
+/// The GTID position from which changes are applied to reach the time `until`.
+fn since(backup: &Backup, until: Timestamp) -> Result<&str, Failure> {
     let refused = |why: String| Failure::new(Kind::Refused, why);
     if until < backup.as_of() {
         let why =
@@ -22,6 +56,9 @@ pub fn since(backup: &Backup, until: Timestamp) -> Result<&str, Failure> {
     if backup.method == Method::Logical {
         let why = "binary logs continue only physical backups: a dump contains no accounts, and may not contain all databases";
         return Err(refused(why.to_owned()));
+    }
+    if backup.origin.is_none() || backup.method == Method::Offline {
+        return Err(refused("binary logs continue only backups of `backup create`, which records their position".to_owned()));
     }
     let position = backup.gtid.as_deref();
     let position =
@@ -35,18 +72,17 @@ pub fn since(backup: &Backup, until: Timestamp) -> Result<&str, Failure> {
 }
 
 /// The server whose binary logs contain the changes after a backup. Without GTIDs that all members share, those of a Galera cluster differ.
-///
-/// # Errors
-/// No server that responds has them.
-pub fn continues(seen: &Snapshot, backup: &Backup) -> Result<Ordinal, Failure> {
-    if (&seen.target.namespace, &seen.target.name) != (&backup.namespace, &backup.name) {
+fn continues(seen: &Snapshot, backup: &Backup) -> Result<Ordinal, Failure> {
+    let is_own = |origin: &&Origin| (&origin.namespace, &origin.name) == (&seen.target.namespace, &seen.target.name);
+    let Some(origin) = backup.origin.as_ref().filter(is_own) else {
         let why = format!(
-            "the changes since the backup are in the binary logs of {}/{}, and not in those of {}",
-            backup.namespace, backup.name, seen.target
+            "the changes since the backup are in the binary logs of {}, and not in those of {}",
+            backup.cluster(),
+            seen.target
         );
         return Err(Failure::new(Kind::Refused, why));
-    }
-    let of_backup = Ordinal::of_pod(&seen.target.name, &backup.pod);
+    };
+    let of_backup = Ordinal::of_pod(&seen.target.name, &origin.pod);
     let binlog =
         |ordinal: &Ordinal| Some(&seen.members.get(ordinal)?.server.known().ok()?.binlog).filter(|binlog| binlog.enabled);
     let topology = Topology::of(seen);
@@ -62,7 +98,7 @@ pub fn continues(seen: &Snapshot, backup: &Backup) -> Result<Ordinal, Failure> {
         let why = format!(
             "the changes since the backup would be in the binary logs of {}, which does not respond, has none, or logs only its own changes \
              (log_slave_updates)",
-            backup.pod
+origin.pod
         );
         Failure::new(Kind::Refused, why)
     })
@@ -71,24 +107,21 @@ pub fn continues(seen: &Snapshot, backup: &Backup) -> Result<Ordinal, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::backup::{Compression, Contents, Dump};
-    use crate::model::testing::{healthy_galera, healthy_replication, noon, server_of, silence};
+    use crate::model::fact::Fact;
+    use crate::model::testing::{backup, healthy_galera, healthy_replication, noon, server_of, silence};
 
-    fn backup() -> Backup {
-        Backup {
-            format: 2,
-            method: Method::Physical,
-            namespace: "shop".to_owned(),
-            name: "db".to_owned(),
-            pod: "db-1".to_owned(),
-            server_version: "11.8.9".to_owned(),
-            began: noon(),
-            ended: noon(),
-            gtid: Some("0-100-7".to_owned()),
-            contents: Contents::default(),
-            dump: Dump { compression: Compression::Gzip, size_bytes: 7, sha256: "ab".to_owned() },
-            left_out: Vec::new(),
-        }
+    #[test]
+    fn purged_logs_and_a_new_history_leave_no_window() {
+        let mut seen = healthy_replication();
+        let mut why = |purged: &str, now: &str| {
+            let primary = server_of(&mut seen, 0);
+            (primary.binlog.enabled, primary.gtid.current_pos) = (true, now.parse().unwrap());
+            primary.binlog.start = Some(Fact::Known(LogStart::after([purged.parse().unwrap()])));
+            window(&seen, &backup(), noon()).err().map(|failure| failure.message)
+        };
+        assert_eq!(why("0-100-7", "0-100-20"), None);
+        assert!(why("0-100-8", "0-100-20").unwrap().contains("in between are missing"));
+        assert!(why("0-100-1", "0-100-6").unwrap().contains("created again"));
     }
 
     #[test]
@@ -108,7 +141,7 @@ mod tests {
         assert_eq!(continues(&seen, &backup()).unwrap(), Ordinal(0));
         silence(&mut seen, 0);
         assert_eq!(continues(&seen, &backup()).unwrap(), Ordinal(1));
-        assert!(continues(&seen, &Backup { name: "other".to_owned(), ..backup() }).is_err());
+        assert!(continues(&seen, &Backup { origin: None, ..backup() }).is_err());
         // Each Galera member has positions of its own.
         let mut seen = healthy_galera();
         seen.members.keys().copied().collect::<Vec<_>>().iter().for_each(|one| server_of(&mut seen, one.0).binlog.enabled = true);

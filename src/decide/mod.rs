@@ -11,6 +11,7 @@ pub mod logs;
 pub mod operation;
 pub mod recover;
 pub mod rules;
+pub mod schedules;
 pub mod settled;
 pub mod sql;
 pub mod verdict;

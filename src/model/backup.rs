@@ -1,10 +1,14 @@
 //! Backups: where they are stored, and the description beside each.
 
+use std::fmt::Display;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::position::Position;
+
 /// The newest format of descriptions that this version reads.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 
 /// The databases of every server that hold no data of users.
 const OWN: [&str; 4] = ["information_schema", "mysql", "performance_schema", "sys"];
@@ -18,15 +22,20 @@ pub enum Method {
     Logical,
     /// A copy of all files of the server, by `mariadb-backup`.
     Physical,
+    /// A VolumeSnapshot, taken while commits were blocked.
+    Snapshot,
+    /// An archive of the data directory of a stopped server: what a physical restore has replaced.
+    Offline,
 }
 
 impl Method {
-    /// The format of the description. Versions that know only dumps refuse the second one, and do not load such a file as SQL.
+    /// The format of the description. A version that does not know the method refuses it, and does not load such a file as SQL.
     #[must_use]
     pub const fn format(self) -> u32 {
         match self {
             Self::Logical => 1,
             Self::Physical => 2,
+            Self::Snapshot | Self::Offline => 3,
         }
     }
 
@@ -35,6 +44,8 @@ impl Method {
         match self {
             Self::Logical => "logical",
             Self::Physical => "physical",
+            Self::Snapshot => "snapshot",
+            Self::Offline => "offline",
         }
     }
 }
@@ -46,15 +57,16 @@ pub struct Backup {
     pub format: u32,
     #[serde(default, skip_serializing_if = "is_logical")]
     pub method: Method,
-    pub namespace: String,
-    pub name: String,
-    /// The pod whose server was backed up.
-    pub pod: String,
-    pub server_version: String,
+    /// `None`: another program has made the backup.
+    #[serde(flatten)]
+    pub origin: Option<Origin>,
     pub began: Timestamp,
     pub ended: Timestamp,
     /// The GTID position of its contents. `null`: the server had none.
     pub gtid: Option<String>,
+    /// Of a Galera member: it contains at least the write sets up to this one, and a snapshot no later one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub galera_position: Option<Position>,
     #[serde(flatten)]
     pub contents: Contents,
     #[serde(flatten)]
@@ -64,10 +76,21 @@ pub struct Backup {
     pub left_out: Vec<String>,
 }
 
+/// The server that was backed up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Origin {
+    pub namespace: String,
+    pub name: String,
+    pub pod: String,
+    pub server_version: String,
+}
+
 /// What a server or a backup contains.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Contents {
+    /// Empty: they are not known before a server has started on the backup.
     pub databases: Vec<Database>,
     /// The server's setting: 0 unless names are not case-sensitive.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -75,6 +98,14 @@ pub struct Contents {
     /// Scheduled events that ran on the primary, or on a Galera member. Replicas have them disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
+}
+
+impl Contents {
+    /// The size of all rows, as far as it is known.
+    #[must_use]
+    pub fn data_bytes(&self) -> u64 {
+        self.databases.iter().filter_map(|database| database.data_bytes).sum()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,9 +124,33 @@ pub struct Database {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Dump {
-    pub compression: Compression,
+    /// `None`: its first bytes show whether and how it is compressed.
+    pub compression: Option<Compression>,
     pub size_bytes: u64,
-    pub sha256: String,
+    /// `None`: a snapshot, or a file of another program.
+    pub sha256: Option<String>,
+}
+
+impl Dump {
+    /// The program that decompresses it; empty: not known.
+    #[must_use]
+    pub fn packer(&self) -> &'static str {
+        self.compression.map_or("", Compression::program)
+    }
+
+    /// Compares it with a file that was read.
+    ///
+    /// # Errors
+    /// How the file differs, as one sentence.
+    pub fn compare(&self, file: impl Display, size: u64, sha256: &str) -> Result<(), String> {
+        if size != self.size_bytes {
+            return Err(format!("{file} has {size} bytes instead of {}", self.size_bytes));
+        }
+        match &self.sha256 {
+            Some(own) if own != sha256 => Err(format!("{file} was changed since it was made: its checksum differs")),
+            _ => Ok(()),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -140,6 +195,44 @@ pub struct Stored {
     pub modified: Timestamp,
     /// `None`: this program has not made it, or its description is missing.
     pub backup: Option<Backup>,
+    /// It is known to be incomplete.
+    pub is_cut: bool,
+}
+
+impl Stored {
+    /// A file without a description. An empty one, or a part, is incomplete.
+    #[must_use]
+    pub fn new(name: String, size_bytes: u64, modified: Timestamp) -> Self {
+        Self { is_cut: size_bytes == 0 || name.ends_with(".part"), name, size_bytes, modified, backup: None }
+    }
+
+    /// Its description, or else what its name shows: mariadb-operator and most scripts write `….sql[.gz]` and `….xb[.gz]`.
+    ///
+    /// # Errors
+    /// It is no backup, or an incomplete one; as one sentence.
+    pub fn described(self) -> Result<Backup, String> {
+        let Self { name, size_bytes, modified, backup, is_cut } = self;
+        if let Some(backup) = backup {
+            return Ok(backup);
+        }
+        if is_cut {
+            return Err(format!("{name} is incomplete: the program that wrote it did not finish"));
+        }
+        let method = method_by_name(&name).ok_or_else(|| {
+            format!("{name} has no readable description {name}.json, and its name is not that of a dump (.sql) or a physical backup (.xb)")
+        })?;
+        Ok(Backup::new(method, modified, Dump { compression: None, size_bytes, sha256: None }))
+    }
+}
+
+/// How a file was made, by its extensions.
+#[must_use]
+pub fn method_by_name(name: &str) -> Option<Method> {
+    name.rsplit('/').next()?.split('.').skip(1).find_map(|extension| match extension {
+        "sql" => Some(Method::Logical),
+        "xb" | "xbstream" | "mbstream" => Some(Method::Physical),
+        _ => None,
+    })
 }
 
 /// The newest backup of a cluster that is known to be complete.
@@ -156,6 +249,9 @@ pub struct LastBackup {
     /// `None`: mariadb-operator does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
+    /// Without its databases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<Box<Backup>>,
 }
 
 /// Whether a database belongs to the server, and not to users.
@@ -177,12 +273,50 @@ pub fn readable(text: &str) -> Result<Backup, String> {
 }
 
 impl Backup {
+    /// A backup of which nothing else is known.
+    #[must_use]
+    pub fn new(method: Method, at: Timestamp, dump: Dump) -> Self {
+        let (format, contents) = (method.format(), Contents::default());
+        Self {
+            format,
+            method,
+            origin: None,
+            began: at,
+            ended: at,
+            gtid: None,
+            galera_position: None,
+            contents,
+            dump,
+            left_out: Vec::new(),
+        }
+    }
+
+    /// The same for a journal, whose size is limited: a server may have thousands of databases.
+    #[must_use]
+    pub fn without_databases(&self) -> Self {
+        Self { contents: Contents { databases: Vec::new(), ..self.contents.clone() }, ..self.clone() }
+    }
+
+    /// Whether it can be loaded into a cluster as it is. A dump of another program may be incomplete, and may replace accounts.
+    #[must_use]
+    pub fn is_loadable(&self) -> bool {
+        self.method == Method::Logical && self.dump.sha256.is_some()
+    }
+
+    /// `NAMESPACE/NAME`, for a sentence.
+    #[must_use]
+    pub fn cluster(&self) -> String {
+        self.origin
+            .as_ref()
+            .map_or_else(|| "an unknown cluster".to_owned(), |origin| format!("{}/{}", origin.namespace, origin.name))
+    }
+
     /// The databases are as they were at this time.
     #[must_use]
     pub const fn as_of(&self) -> Timestamp {
         match self.method {
             Method::Logical => self.began,
-            Method::Physical => self.ended,
+            Method::Physical | Method::Snapshot | Method::Offline => self.ended,
         }
     }
 
@@ -190,7 +324,7 @@ impl Backup {
     #[must_use]
     pub fn names(&self) -> String {
         let names: Vec<&str> = self.contents.databases.iter().map(|database| database.name.as_str()).collect();
-        listed(&names)
+        if names.is_empty() { "all databases".to_owned() } else { listed(&names) }
     }
 }
 
@@ -217,9 +351,21 @@ mod tests {
             "ended":"2026-12-21T20:00:05Z","gtid":"0-100-7","databases":[{"name":"shop","tables":3}],
             "compression":"zstd","sizeBytes":1024,"sha256":"ab"}"#;
         let backup: Backup = serde_json::from_str(text).unwrap();
-        assert_eq!((backup.names(), backup.dump.compression.program()), ("shop".to_owned(), "zstd"));
+        assert_eq!((backup.names(), backup.dump.packer()), ("shop".to_owned(), "zstd"));
         let again: Backup = serde_json::from_str(&serde_json::to_string(&backup).unwrap()).unwrap();
         assert_eq!(again, backup);
+    }
+
+    #[test]
+    fn files_of_other_programs_are_known_by_their_names() {
+        let method =
+            |name: &str, size| Stored::new(name.to_owned(), size, Timestamp::UNIX_EPOCH).described().map(|it| it.method).ok();
+        assert_eq!(method("backup.2026-12-24T03:00:00Z.sql.gz", 9), Some(Method::Logical));
+        assert_eq!(method("backup.2026-12-24T03:00:00Z.gzip.sql", 9), Some(Method::Logical));
+        assert_eq!(method("a.sql/physicalbackup-20261224030000.xb", 9), Some(Method::Physical));
+        for (name, size) in [("db.sql", 0), ("db.sql.part", 9), ("sql", 9), ("0-backup-target.txt", 9)] {
+            assert_eq!(method(name, size), None, "{name}");
+        }
     }
 
     #[test]

@@ -116,6 +116,22 @@ impl Snapshot {
         self.folders(ordinal).into_iter().find(needed)
     }
 
+    /// The PVC that contains all files of the database of this ordinal.
+    ///
+    /// # Errors
+    /// Which files are elsewhere, as one sentence.
+    pub fn data_claim(&self, ordinal: Ordinal) -> Result<String, String> {
+        let pod = self.pod_name(ordinal);
+        let mut folders = self.folders(ordinal).into_iter().filter(|folder| folder.contents != FolderContents::BinaryLogs);
+        match (folders.next(), folders.next()) {
+            (_, Some(other)) => {
+                Err(format!("{pod} keeps its {} in {}, outside of its data directory", other.contents, other.path))
+            }
+            (Some(Folder { medium: Medium::Claim(claim), .. }), None) => Ok(claim),
+            _ => Err(format!("the data directory of {pod} is not on a PVC")),
+        }
+    }
+
     fn likely_data(&self, ordinal: Ordinal) -> Folder {
         let mount = self.objects.stateful_set.layout.mounts.iter().find(|mount| mount.source != VolumeSource::Other);
         let path = mount.map_or("/var/lib/mysql", |mount| mount.path.trim_end_matches('/')).to_owned();
@@ -153,7 +169,9 @@ pub fn is_below(path: &str, folder: &str) -> bool {
     path.strip_prefix(folder.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-fn is_same(path: &str, other: &str) -> bool {
+/// Whether two paths differ at most by a final slash.
+#[must_use]
+pub fn is_same(path: &str, other: &str) -> bool {
     path.trim_end_matches('/') == other.trim_end_matches('/')
 }
 

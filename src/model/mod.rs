@@ -25,6 +25,7 @@ pub mod quantity;
 pub mod quorum;
 pub mod recovered;
 pub mod replica;
+pub mod schedule;
 pub mod secret_key;
 pub mod server;
 pub mod snapshot;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::operator::BackupKind;
 
-/// A local file or folder, a PVC, or a bucket.
+/// A local file or folder, a PVC, a bucket, or a VolumeSnapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     Local(PathBuf),
@@ -16,6 +16,8 @@ pub enum Place {
         bucket: String,
         key: String,
     },
+    /// `volumesnapshot/NAME`. Empty: all of a namespace, or a new name.
+    Snapshot(String),
 }
 
 /// Where `backup create` stores a backup.
@@ -61,7 +63,7 @@ pub struct OnClaim {
 
 impl Place {
     /// # Errors
-    /// It begins with `pvc/` or `s3://` and is no such place; as one sentence.
+    /// It begins with `pvc/`, `s3://` or `volumesnapshot/` and is no such place; as one sentence.
     pub fn parse(text: OsString) -> Result<Self, String> {
         if let Some(named) = text.to_str().and_then(|text| text.strip_prefix("s3://")) {
             let (bucket, key) = named.split_once('/').unwrap_or((named, ""));
@@ -69,6 +71,12 @@ impl Place {
                 return Err("write s3://BUCKET/KEY, with another extension than .json".to_owned());
             }
             return Ok(Self::Bucket { bucket: bucket.to_owned(), key: key.to_owned() });
+        }
+        if let Some(name) = text.to_str().and_then(|text| text.strip_prefix("volumesnapshot/")) {
+            if !name.is_empty() && !is_name(name) {
+                return Err(format!("`{name}` is no name of a VolumeSnapshot"));
+            }
+            return Ok(Self::Snapshot(name.to_owned()));
         }
         let Some(named) = text.to_str().and_then(|text| text.strip_prefix("pvc/")) else { return Ok(Self::Local(text.into())) };
         let (claim, file) = named.split_once('/').map_or((named, None), |(claim, file)| (claim, Some(file)));
@@ -94,6 +102,7 @@ impl fmt::Display for Place {
             Self::Local(path) => write!(f, "{}", path.display()),
             Self::Claim(place) => place.fmt(f),
             Self::Bucket { bucket, key } => write!(f, "s3://{bucket}/{key}"),
+            Self::Snapshot(name) => write!(f, "volumesnapshot/{name}"),
         }
     }
 }

@@ -10,6 +10,7 @@ use super::binary_log::LogStart;
 use super::fact::Fact;
 use super::folders::FolderContents;
 use super::gtid::{Errant, Gtid, GtidList, GtidState};
+use super::position::Position;
 use super::replica::{Channel, IoThread};
 use super::version::Version;
 use super::wsrep;
@@ -108,6 +109,13 @@ pub struct Gtids {
 }
 
 impl Server {
+    /// The last write set that it has committed.
+    #[must_use]
+    pub fn galera_position(&self) -> Option<Position> {
+        let status = &self.galera.as_ref()?.status;
+        Some(Position { uuid: status.local_state_uuid, seqno: Some(status.last_committed?), gtid: None })
+    }
+
     /// Whether it applies transactions later on purpose (`MASTER_DELAY`).
     #[must_use]
     pub fn is_delayed(&self) -> bool {

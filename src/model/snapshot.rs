@@ -81,7 +81,7 @@ impl Snapshot {
                 BackupKind::Physical => ("physicalbackup", Method::Physical),
             };
             let place = format!("{kind}/{}", backup.name);
-            Some(LastBackup { place, on: None, method, as_of: backup.last_success()?, size_bytes: None })
+            Some(LastBackup { place, on: None, method, as_of: backup.last_success()?, size_bytes: None, description: None })
         });
         succeeded.chain(recorded).max_by_key(|backup| backup.as_of)
     }

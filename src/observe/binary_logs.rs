@@ -8,6 +8,7 @@ use crate::api::{Api, PodRef};
 use crate::model::binary_log::LogStart;
 use crate::model::fact::Fact;
 use crate::model::gtid::GtidList;
+use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 
 use super::depth::{Depth, within};
@@ -17,10 +18,19 @@ const FIRST_EVENTS: usize = 8;
 
 /// Adds the start of the binary log to each server that responds, has one, and does not run Galera.
 pub async fn binary_logs(api: &Api, seen: &mut Snapshot, depth: Depth) {
+    read_starts(api, seen, depth, |server| server.galera.is_none()).await;
+}
+
+/// The same, also for Galera members.
+pub async fn every_binary_log(api: &Api, seen: &mut Snapshot, depth: Depth) {
+    read_starts(api, seen, depth, |_| true).await;
+}
+
+async fn read_starts(api: &Api, seen: &mut Snapshot, depth: Depth, is_wanted: fn(&Server) -> bool) {
     let set = &seen.objects.stateful_set;
     let reads = seen.members.iter_mut().map(async |(ordinal, member)| {
         let Fact::Known(server) = &mut member.server else { return };
-        if !server.binlog.enabled || server.galera.is_some() || server.binlog.start.is_some() {
+        if !server.binlog.enabled || !is_wanted(server) || server.binlog.start.is_some() {
             return;
         }
         let (pod, applied) = (PodRef::of(set, *ordinal), server.gtid.applied());

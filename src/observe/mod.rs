@@ -10,6 +10,7 @@ mod assemble;
 mod binary_logs;
 mod bootstrap_node;
 mod certificate;
+pub mod cron_jobs;
 mod depth;
 mod extras;
 mod fleet;
@@ -34,7 +35,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::model::unmade::Unmade;
 
-pub use binary_logs::binary_logs;
+pub use binary_logs::{binary_logs, every_binary_log};
 pub use bootstrap_node::bootstrap_node;
 pub use datadirs::{catch, datadirs, homes, in_logs};
 pub use depth::{Depth, within};

@@ -1,6 +1,5 @@
 //! Screens of `backup`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -11,7 +10,7 @@ use super::age::duration;
 use super::style::Label;
 use super::styled::{Column, Span, Styled};
 use crate::failure::Exit;
-use crate::model::backup::{Backup, Database, Stored, listed as names_of};
+use crate::model::backup::{Backup, Compression, Database, Stored, listed as names_of};
 use crate::model::names::Target;
 use crate::model::operator::BackupKind;
 use crate::model::place::{OnClaim, Place};
@@ -22,26 +21,35 @@ use crate::model::transfer::Bytes;
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StoredBackup {
-    /// A local path, `pvc/NAME/FILE` or `s3://BUCKET/KEY`.
+    /// A local path, `pvc/NAME/FILE`, `s3://BUCKET/KEY` or `volumesnapshot/NAME`.
     pub file: String,
-    /// `logical`: a dump in SQL. `physical`: the files of the server.
+    /// `logical`: a dump in SQL. `physical`: the files of a running server. `snapshot`: its volume. `offline`: the files of a stopped
+    /// server.
     pub method: &'static str,
-    /// The namespace of the cluster.
-    pub namespace: String,
-    pub name: String,
+    /// The namespace of the cluster. `null`, like the next three: another program has made the backup.
+    pub namespace: Option<String>,
+    pub name: Option<String>,
     /// The pod whose server was backed up.
-    pub pod: String,
-    pub server_version: String,
+    pub pod: Option<String>,
+    pub server_version: Option<String>,
     pub began: String,
     pub ended: String,
     /// The databases are as they were at this time.
     pub as_of: String,
     /// The GTID position of the contents. `null`: the server had none.
     pub gtid: Option<String>,
+    /// `UUID:SEQNO` of a Galera member: the backup contains at least the write sets up to this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub galera_position: Option<String>,
+    /// Empty: they are not known before a server has started on the backup.
     pub databases: Vec<Database>,
-    pub compression: String,
+    /// `null`, like the checksum: a snapshot, or a file of another program.
+    pub compression: Option<&'static str>,
     pub size_bytes: u64,
-    pub sha256: String,
+    pub sha256: Option<String>,
+    /// How long `backup verify --level prepare` took.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prepared_seconds: Option<u64>,
     /// What it does not contain, and why.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
@@ -59,26 +67,37 @@ pub struct Restored {
     pub seconds: u64,
     /// How many tables were read, with those of the server itself. None was damaged.
     pub tables: u64,
+    /// How many rows the InnoDB, Aria and MyISAM tables of users have.
+    pub rows: String,
+    /// The Galera or GTID position in the restored files. `null`: they contain none.
+    pub position: Option<String>,
 }
 
 impl StoredBackup {
+    fn cluster(&self) -> Option<String> {
+        Some(format!("{}/{}", self.namespace.as_ref()?, self.name.as_ref()?))
+    }
+
     #[must_use]
     pub fn new(place: &Place, backup: &Backup) -> Self {
+        let origin = backup.origin.as_ref();
         Self {
             file: place.to_string(),
             method: backup.method.name(),
             as_of: backup.as_of().to_string(),
             restored: None,
+            prepared_seconds: None,
+            galera_position: backup.galera_position.map(|position| position.to_string()),
             left_out: backup.left_out.clone(),
-            namespace: backup.namespace.clone(),
-            name: backup.name.clone(),
-            pod: backup.pod.clone(),
-            server_version: backup.server_version.clone(),
+            namespace: origin.map(|origin| origin.namespace.clone()),
+            name: origin.map(|origin| origin.name.clone()),
+            pod: origin.map(|origin| origin.pod.clone()),
+            server_version: origin.map(|origin| origin.server_version.clone()),
             began: backup.began.to_string(),
             ended: backup.ended.to_string(),
             gtid: backup.gtid.clone(),
             databases: backup.contents.databases.clone(),
-            compression: backup.dump.compression.program().to_owned(),
+            compression: backup.dump.compression.map(Compression::program),
             size_bytes: backup.dump.size_bytes,
             sha256: backup.dump.sha256.clone(),
         }
@@ -97,13 +116,14 @@ pub struct RanBackup {
     pub object_kind: &'static str,
     /// The object that describes the backup, and where it is stored.
     pub object: String,
-    pub job: String,
+    /// `null`: a snapshot has none.
+    pub job: Option<String>,
     pub seconds: u64,
 }
 
 impl RanBackup {
     #[must_use]
-    pub fn new(target: &Target, kind: BackupKind, object: &str, job: String, took: Duration) -> Self {
+    pub fn new(target: &Target, kind: BackupKind, object: &str, job: Option<String>, took: Duration) -> Self {
         let Target { namespace, name } = target.clone();
         Self { namespace, name, object_kind: kind.name(), object: object.to_owned(), job, seconds: took.as_secs() }
     }
@@ -114,19 +134,19 @@ impl Screen for RanBackup {
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
         let text = format!(
-            "mariadb-operator has backed up {}/{} within {}, as {} {} describes (Job {})",
+            "mariadb-operator has backed up {}/{} within {}, as {} {} describes{}",
             self.namespace,
             self.name,
             duration(self.seconds),
             self.object_kind,
             self.object,
-            self.job
+            self.job.as_ref().map_or_else(String::new, |job| format!(" (Job {job})"))
         );
         out.hanging(Vec::new(), Label::Good, &text);
     }
 
     fn names(&self) -> Vec<String> {
-        vec![self.job.clone()]
+        self.job.iter().cloned().collect()
     }
 
     fn exit(&self) -> Exit {
@@ -143,7 +163,7 @@ pub struct BackupList {
     pub folder: String,
     /// The newest first.
     pub backups: Vec<ListedBackup>,
-    /// Files on a volume or in a bucket that have no description: of other programs, or parts of backups that failed.
+    /// Files that have no description: of other programs, or parts of backups that failed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<OtherFile>,
 }
@@ -168,25 +188,20 @@ pub struct OtherFile {
     pub name: String,
     pub size_bytes: u64,
     pub age_seconds: i64,
+    /// It is known to be incomplete. Otherwise only `backup verify --level start` shows that.
+    pub incomplete: bool,
 }
 
 impl BackupList {
-    /// Of a local folder.
     #[must_use]
-    pub fn local(folder: &Place, found: &[(PathBuf, Backup, bool)], now: Timestamp) -> Self {
-        let listed = |(file, backup, has_its_size): &(PathBuf, Backup, bool)| {
-            ListedBackup::new(&Place::Local(file.clone()), backup, *has_its_size, now)
-        };
-        Self { folder: folder.to_string(), backups: found.iter().map(listed).collect(), others: Vec::new() }
-    }
-
-    /// Of a volume or a bucket.
-    #[must_use]
-    pub fn stored(folder: &Place, files: Vec<Stored>, now: Timestamp) -> Self {
+    pub fn stored(folder: &Place, mut files: Vec<Stored>, now: Timestamp) -> Self {
+        let made = |file: &Stored| file.backup.as_ref().map_or(file.modified, Backup::as_of);
+        files.sort_by(|a, b| made(b).cmp(&made(a)).then_with(|| a.name.cmp(&b.name)));
         let place = |name: &str| match folder {
             Place::Claim(on) => Place::Claim(OnClaim { claim: on.claim.clone(), file: Some(name.to_owned()) }),
             Place::Bucket { bucket, .. } => Place::Bucket { bucket: bucket.clone(), key: name.to_owned() },
             Place::Local(folder) => Place::Local(folder.join(name)),
+            Place::Snapshot(_) => Place::Snapshot(name.to_owned()),
         };
         let (mut backups, mut others) = (Vec::new(), Vec::new());
         for stored in files {
@@ -198,6 +213,7 @@ impl BackupList {
                 None => others.push(OtherFile {
                     age_seconds: now.as_second() - stored.modified.as_second(),
                     size_bytes: stored.size_bytes,
+                    incomplete: stored.is_cut,
                     name: stored.name,
                 }),
             }
@@ -217,13 +233,12 @@ impl Screen for BackupList {
     const KIND: &'static str = "BackupList";
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
+        if self.backups.is_empty() && self.others.is_empty() {
+            let text = format!("No backups in {0}: `kubectl mariadb backup create --to {0}` makes one.", self.folder);
+            return out.hanging(Vec::new(), Label::Plain, &text);
+        }
         if self.backups.is_empty() {
-            let is_remote = self.folder.starts_with("pvc/") || self.folder.starts_with("s3://");
-            let to = if is_remote { &self.folder } else { "FILE" };
-            let text = format!("No backups in {}: `kubectl mariadb backup create --to {to}` makes one.", self.folder);
-            out.hanging(Vec::new(), Label::Plain, &text);
-            self.show_others(out);
-            return;
+            return self.show_others(out);
         }
         let heads = ["FILE", "CLUSTER", "METHOD", "AGE", "SIZE", "DATABASES"];
         let columns = heads.map(|head| Column { head, yields: 0 });
@@ -234,11 +249,11 @@ impl Screen for BackupList {
             let names: Vec<&str> = backup.databases.iter().map(|database| database.name.as_str()).collect();
             vec![
                 Span::plain(name),
-                Span::plain(format!("{}/{}", backup.namespace, backup.name)),
+                Span::plain(backup.cluster().unwrap_or_else(|| "?".to_owned())),
                 Span::plain(backup.method),
                 Span::plain(duration(u64::try_from(listed.age_seconds).unwrap_or_default())),
                 if listed.has_its_size { Span::plain(size) } else { Span::new(Label::Error, "incomplete") },
-                Span::plain(names_of(&names)),
+                Span::plain(if names.is_empty() { "all".to_owned() } else { names_of(&names) }),
             ]
         };
         out.table(&columns, &self.backups.iter().map(row).collect::<Vec<_>>());
@@ -259,11 +274,12 @@ impl BackupList {
         if self.others.is_empty() {
             return;
         }
-        out.hanging(Vec::new(), Label::Plain, "Other files, without a description of this program:");
-        let columns = ["FILE", "AGE", "SIZE"].map(|head| Column { head, yields: 0 });
+        out.hanging(Vec::new(), Label::Plain, "Without a description (`backup verify --level start` tests one):");
+        let columns = ["FILE", "AGE", "SIZE", "STATE"].map(|head| Column { head, yields: 0 });
         let row = |other: &OtherFile| {
             let age = duration(u64::try_from(other.age_seconds).unwrap_or_default());
-            vec![Span::plain(other.name.clone()), Span::plain(age), Span::plain(Bytes(other.size_bytes).to_string())]
+            let state = if other.incomplete { Span::new(Label::Error, "incomplete") } else { Span::plain("unverified") };
+            vec![Span::plain(other.name.clone()), Span::plain(age), Span::plain(Bytes(other.size_bytes).to_string()), state]
         };
         out.table(&columns, &self.others.iter().map(row).collect::<Vec<_>>());
     }
@@ -273,30 +289,45 @@ impl Screen for StoredBackup {
     const KIND: &'static str = "Backup";
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
-        let text = format!("{} is a complete {} backup of {}/{}", self.file, self.method, self.namespace, self.name);
+        let of = self.cluster().map_or_else(String::new, |cluster| format!(" of {cluster}"));
+        let text = format!("{} is a complete {} backup{of}", self.file, self.method);
         out.hanging(Vec::new(), Label::Good, &text);
         let tables = |database: &Database| match database.tables {
             1 => format!("{} (1 table)", database.name),
             tables => format!("{} ({tables} tables)", database.name),
         };
         let databases: Vec<String> = self.databases.iter().map(tables).collect();
-        let gtid = self.gtid.clone().unwrap_or_else(|| "not known: the server had no position".to_owned());
+        let server =
+            self.pod.as_ref().zip(self.server_version.as_ref()).map(|(pod, version)| format!("{pod}, MariaDB {version}"));
+        let restored = self.restored.as_ref().map(|Restored { seconds, tables, rows, position }| {
+            let at = position.as_ref().map_or_else(String::new, |position| format!(" at {position}"));
+            format!(
+                "in {} on a temporary server{at}, which read {tables} tables without an error and counted {rows} rows",
+                duration(*seconds)
+            )
+        });
+        let listed = |items: &[String], between| (!items.is_empty()).then(|| items.join(between));
         let facts = [
-            ("as of", self.as_of.clone()),
-            ("databases", databases.join(", ")),
-            ("size", Bytes(self.size_bytes).to_string()),
-            ("server", format!("{}, MariaDB {}", self.pod, self.server_version)),
-            ("GTID", gtid),
+            (
+                "as of",
+                Label::Plain,
+                Some(if server.is_some() { self.as_of.clone() } else { format!("{} or earlier", self.as_of) }),
+            ),
+            ("databases", Label::Plain, listed(&databases, ", ")),
+            ("size", Label::Plain, Some(Bytes(self.size_bytes).to_string())),
+            ("server", Label::Plain, server),
+            ("GTID", Label::Plain, Some(self.gtid.clone().unwrap_or_else(|| "not known".to_owned()))),
+            ("Galera", Label::Plain, self.galera_position.as_ref().map(|position| format!("at least {position}"))),
+            ("left out", Label::Warning, listed(&self.left_out, "; ")),
+            (
+                "prepared",
+                Label::Good,
+                self.prepared_seconds.map(|seconds| format!("in {}; no server was started", duration(seconds))),
+            ),
+            ("restored", Label::Good, restored),
         ];
-        for (name, value) in facts {
-            out.hanging(vec![Span::plain(format!("  {name:<10} "))], Label::Plain, &value);
-        }
-        if !self.left_out.is_empty() {
-            out.hanging(vec![Span::plain(format!("  {:<10} ", "left out"))], Label::Warning, &self.left_out.join("; "));
-        }
-        if let Some(Restored { seconds, tables }) = &self.restored {
-            let text = format!("in {} on a temporary server, which read {tables} tables without an error", duration(*seconds));
-            out.hanging(vec![Span::plain(format!("  {:<10} ", "restored"))], Label::Good, &text);
+        for (name, label, value) in facts.into_iter().filter_map(|(name, label, value)| Some((name, label, value?))) {
+            out.hanging(vec![Span::plain(format!("  {name:<10} "))], label, &value);
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub mod age;
 pub mod backup;
+pub mod backup_status;
 pub mod can_stop;
 pub mod command_line;
 pub mod complete;
@@ -21,6 +22,7 @@ pub mod status;
 pub mod structured;
 pub mod style;
 pub mod styled;
+pub mod transfer;
 pub mod verified;
 pub mod version;
 pub mod volumes;

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::Screen;
 use super::backup::{BackupList, RanBackup, StoredBackup};
+use super::backup_status::BackupSummary;
 use super::can_stop::CanStop;
 use super::errant::SavedTransactions;
 use super::explain::{Explanation, ExplanationList};
@@ -30,8 +31,9 @@ fn schema<T: JsonSchema>(kind: &str) -> Value {
     schema
 }
 
-fn all() -> [(&'static str, Value); 25] {
+fn all() -> [(&'static str, Value); 26] {
     [
+        (BackupSummary::KIND, schema::<BackupSummary>(BackupSummary::KIND)),
         (BackupList::KIND, schema::<BackupList>(BackupList::KIND)),
         (StoredBackup::KIND, schema::<StoredBackup>(StoredBackup::KIND)),
         (SavedTransactions::KIND, schema::<SavedTransactions>(SavedTransactions::KIND)),

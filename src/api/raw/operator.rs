@@ -154,6 +154,7 @@ impl Backup {
         }
         let backup = model::OperatorBackup {
             kind,
+            storage: storage(&spec, &metadata.name),
             name: metadata.name,
             uid: metadata.uid,
             created: metadata.creation_timestamp,
@@ -165,6 +166,16 @@ impl Backup {
         };
         Some((metadata.namespace, (cluster, backup)))
     }
+}
+
+/// A PVC that the operator creates has the name of the object.
+fn storage(spec: &Value, name: &str) -> Option<String> {
+    let bucket = text(spec, "/storage/s3/bucket")
+        .map(|bucket| format!("s3://{bucket}/{}", text(spec, "/storage/s3/prefix").unwrap_or_default()));
+    let named = text(spec, "/storage/volume/persistentVolumeClaim/claimName");
+    let claim = named.or_else(|| spec.pointer("/storage/persistentVolumeClaim").map(|_| name.to_owned()));
+    let snapshots = spec.pointer("/storage/volumeSnapshot").map(|_| "volumesnapshot/".to_owned());
+    bucket.or(claim.map(|claim| format!("pvc/{claim}"))).or(snapshots)
 }
 
 /// A Job that runs a backup.

@@ -42,7 +42,7 @@ const AT_ONCE: usize = 16;
 type BucketResponse = (StatusCode, String, Bytes);
 
 /// A bucket, and the credentials for it.
-pub struct Objects {
+pub struct ObjectStore {
     client: Client,
     bucket: Bucket,
     credentials: Credentials,
@@ -50,7 +50,7 @@ pub struct Objects {
     open: RefCell<Option<(String, String)>>,
 }
 
-impl Objects {
+impl ObjectStore {
     /// Reads the variables that the AWS command line has as well.
     ///
     /// # Errors
@@ -144,6 +144,8 @@ impl Objects {
         let (status, _, answer) = self.ask(Method::HEAD, &head, Bytes::new()).await?;
         match status {
             StatusCode::NOT_FOUND => Ok(()),
+            // The response to HEAD has no text.
+            StatusCode::FORBIDDEN => Err(self.list(key).await.err().unwrap_or_else(|| words(status, &answer))),
             status if status.is_success() => Err(Why::Failed(format!("the bucket has an object {key} already"))),
             status => Err(words(status, &answer)),
         }
@@ -179,8 +181,13 @@ impl Objects {
     /// # Errors
     /// There is none.
     pub async fn backup(&self, key: &str) -> Result<Backup, Why> {
-        let text = self.read(&format!("{key}.json")).await?;
-        let text = text.ok_or_else(|| Why::Failed(format!("the description of this backup, {key}.json, does not exist")))?;
+        let Some(text) = self.read(&format!("{key}.json")).await? else {
+            let found = self.list(key).await?.into_iter().find(|object| object.name == key);
+            return found
+                .ok_or_else(|| format!("the bucket has no object {key}"))
+                .and_then(Stored::described)
+                .map_err(Why::Failed);
+        };
         readable(&String::from_utf8_lossy(&text)).map_err(|why| Why::Failed(format!("{key}.json {why}")))
     }
 
@@ -188,8 +195,7 @@ impl Objects {
     ///
     /// # Errors
     /// It is damaged, or the local file cannot be written.
-    pub async fn fetch(&self, key: &str, to: Option<&Path>, mut told: impl FnMut(u64)) -> Result<Backup, Why> {
-        let backup = self.backup(key).await?;
+    pub async fn fetch(&self, key: &str, backup: &Backup, to: Option<&Path>, mut told: impl FnMut(u64)) -> Result<(), Why> {
         let local =
             |problem: io::Error| Why::Failed(format!("{} cannot be written: {problem}", to.unwrap_or(Path::new("")).display()));
         let mut part = to.map(Part::create).transpose().map_err(local)?;
@@ -208,16 +214,11 @@ impl Objects {
             told(size);
             part.as_mut().map_or(Ok(()), |part| part.file.write_all(&bytes)).map_err(local)?;
         }
-        if hex(&digest.finalize()) != backup.dump.sha256 {
-            return Err(Why::Failed(match size {
-                size if size == backup.dump.size_bytes => format!("{key} was changed since it was made: its checksum differs"),
-                size => format!("{key} has {size} bytes instead of {}", backup.dump.size_bytes),
-            }));
-        }
+        backup.dump.compare(key, size, &hex(&digest.finalize())).map_err(Why::Failed)?;
         if let (Some(part), Some(to)) = (part, to) {
-            part.keep().and_then(|()| describe(to, &backup)).map_err(local)?;
+            part.keep().and_then(|()| describe(to, backup)).map_err(local)?;
         }
-        Ok(backup)
+        Ok(())
     }
 
     /// The objects whose keys begin with `prefix`.
@@ -255,17 +256,15 @@ impl Objects {
             let modified = object.last_modified.parse();
             let modified =
                 modified.map_err(|problem| Why::Failed(format!("the time of {} is not readable: {problem}", object.key)))?;
-            Ok::<_, Why>(Stored { name: object.key, size_bytes: object.size, modified, backup })
+            Ok::<_, Why>(Stored { backup, ..Stored::new(object.key, object.size, modified) })
         });
-        let mut stored: Vec<Stored> = stream::iter(objects).buffered(AT_ONCE).try_collect().await?;
-        stored.sort_by(|a, b| b.modified.cmp(&a.modified).then_with(|| a.name.cmp(&b.name)));
-        Ok(stored)
+        stream::iter(objects).buffered(AT_ONCE).try_collect().await
     }
 }
 
 /// An object that is being written.
 pub(super) struct Upload<'a> {
-    objects: &'a Objects,
+    objects: &'a ObjectStore,
     key: String,
     id: String,
     etags: Vec<String>,

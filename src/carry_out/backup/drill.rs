@@ -1,8 +1,6 @@
 //! A temporary server on a backup, in a helper pod: proves that the backup can be restored, and prints parts of it as a dump. No client can
 //! reach the server, and it belongs to no cluster.
 
-use std::path::Path;
-
 use jiff::{Span, Timestamp};
 
 use crate::api::transfer::value;
@@ -11,13 +9,17 @@ use crate::carry_out::in_pod;
 use crate::carry_out::seed::COPY;
 use crate::decide::dump::Awaited;
 use crate::decide::helper::{BACKUPS, CONTAINER, DRILL, HelperKind, listens_to, way_to};
+use crate::decide::logs::{Window, window};
 use crate::model::backup::{Backup, Contents, Method};
 use crate::model::changes::Change;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
+use crate::model::names::Ordinal;
+use crate::model::place::{OnClaim, Place};
+use crate::model::snapshot::Snapshot;
 
 use super::relay::{Side, relay};
-use super::{LOAD, SEND, contents, send_file};
+use super::{FILES, LOAD, SEND, contents, send_file};
 
 const SERVER: &str = include_str!("drill.sh");
 
@@ -29,22 +31,18 @@ pub struct Drill {
     /// Its server has no password.
     api: Api,
     pub pod: PodRef,
-    ip: String,
+    pub(super) ip: String,
+    /// The data directory of the cluster, if the files will be copied there.
+    pub(super) datadir: Option<String>,
 }
 
-/// Where the backup is.
-#[derive(Clone, Copy, Debug)]
-pub enum From<'a> {
-    Local(&'a Path),
-    /// A file on the PVC that the pod mounts.
-    Claim(&'a str),
-}
-
-/// A server whose binary logs continue a backup.
-pub struct Logs<'a> {
-    pub api: &'a Api,
-    pub pod: PodRef,
-    pub ip: String,
+/// What a temporary server has read.
+pub struct Inventory {
+    /// With those of the server itself.
+    pub tables: u64,
+    pub rows: u64,
+    /// The Galera or GTID position in the restored files.
+    pub position: Option<String>,
 }
 
 impl Drill {
@@ -53,7 +51,7 @@ impl Drill {
     pub fn new(api: &Api, pod: Pod) -> Result<Self, Why> {
         let ip = pod.ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?;
         let pod = PodRef { namespace: api.namespace().to_owned(), name: pod.name, container: CONTAINER.to_owned() };
-        Ok(Self { api: api.without_password(), pod, ip })
+        Ok(Self { api: api.without_password(), pod, ip, datadir: None })
     }
 
     #[must_use]
@@ -65,19 +63,44 @@ impl Drill {
     ///
     /// # Errors
     /// Why the backup cannot be restored.
-    pub async fn start(&self, backup: &Backup, from: From<'_>) -> Result<(), Why> {
-        let (size, lower) = (backup.dump.size_bytes.to_string(), backup.contents.lower_case_table_names.to_string());
-        let file = if let From::Claim(file) = from { format!("{BACKUPS}/{file}") } else { String::new() };
-        let own =
-            [("home", DRILL), ("lower", &lower), ("size", &size), ("packer", backup.dump.compression.program()), ("from", &file)];
+    pub async fn start(&self, backup: &Backup, place: &Place) -> Result<(), Why> {
         let call = match backup.method {
             Method::Logical => "start_dump",
             Method::Physical => "start_copy",
+            Method::Snapshot => "start_snapshot",
+            Method::Offline => "start_archive",
         };
-        let script = in_pod::script(&self.api, &own, &[LOAD, SERVER], call);
-        match from {
-            From::Local(file) => send_file(&self.api, &self.pod, &script, file).await,
-            From::Claim(_) => self.run(&script).await.map(drop),
+        self.restore(backup, place, call).await
+    }
+
+    /// Extracts a physical backup, and applies its redo log.
+    ///
+    /// # Errors
+    /// Why the backup cannot be prepared.
+    pub async fn prepare(&self, backup: &Backup, place: &Place) -> Result<(), Why> {
+        self.restore(backup, place, "prepare_copy").await
+    }
+
+    async fn restore(&self, backup: &Backup, place: &Place, call: &str) -> Result<(), Why> {
+        // Otherwise the configuration of the cluster decides.
+        let is_described = backup.dump.sha256.is_some() && backup.method != Method::Offline
+            || backup.method == Method::Snapshot && backup.origin.is_some();
+        let lower = if is_described { backup.contents.lower_case_table_names.to_string() } else { String::new() };
+        let from =
+            if let Place::Claim(OnClaim { file: Some(file), .. }) = place { format!("{BACKUPS}/{file}") } else { String::new() };
+        let own = [
+            ("lower", lower.as_str()),
+            ("size", &backup.dump.size_bytes.to_string()),
+            ("packer", backup.dump.packer()),
+            ("from", &from),
+            ("pod", backup.origin.as_ref().map_or("", |origin| &origin.pod)),
+            ("datadir_of_cluster", self.datadir.as_deref().unwrap_or_default()),
+        ];
+        let script = self.script(&own, call);
+        match place {
+            Place::Local(file) => send_file(&self.api, &self.pod, &script, file).await,
+            Place::Claim(_) | Place::Snapshot(_) => self.run(&script).await.map(drop),
+            Place::Bucket { .. } => Err(Why::Failed(format!("{place} was not copied to this machine"))),
         }
     }
 
@@ -89,41 +112,64 @@ impl Drill {
         Ok(contents(&self.api, &self.pod, &Awaited::Nothing).await?)
     }
 
-    /// Reads every table, and returns how many there are.
+    /// Reads every table.
     ///
     /// # Errors
     /// One is damaged.
-    pub async fn check(&self) -> Result<u64, Why> {
-        let printed = self.run(&in_pod::script(&self.api, &[("home", DRILL)], &[SERVER], "check")).await?;
-        let tables = value(&printed, "tables").and_then(|tables| tables.parse().ok());
-        tables.ok_or_else(|| Why::Failed("how many tables were checked is unknown".to_owned()))
+    pub async fn check(&self) -> Result<Inventory, Why> {
+        let printed = self.run(&self.script(&[], "check")).await?;
+        let count = |what| {
+            value(&printed, what)
+                .and_then(|count| count.parse().ok())
+                .ok_or_else(|| Why::Failed(format!("the {what} were not counted")))
+        };
+        Ok(Inventory { tables: count("tables")?, rows: count("rows")?, position: value(&printed, "position").map(str::to_owned) })
     }
 
     /// Applies the changes since the backup, up to and including the second `until`. Returns the last transaction, if there was any.
     ///
     /// # Errors
     /// The binary logs do not contain all of them, or one cannot be applied.
-    pub async fn replay(&self, backup: &Backup, logs: &Logs<'_>, since: &str, until: Timestamp) -> Result<Option<Change>, Why> {
+    pub async fn replay(&self, api: &Api, seen: &Snapshot, backup: &Backup, until: Timestamp) -> Result<Option<Change>, Why> {
+        let Window { ordinal, since } = window(seen, backup, until).map_err(|failure| Why::Failed(failure.message))?;
         // The program stops before the first event at this time.
         let end = until.checked_add(Span::new().seconds(1)).unwrap_or(until).strftime("%F %T").to_string();
-        let to = way_to(&self.ip);
-        let own = [("to", to.as_str()), ("since", since), ("until", &end), ("packer", PACKER)];
-        let gives = Side { pod: &logs.pod, script: in_pod::script(logs.api, &own, &[COPY, SEND], "replay") };
-        let listen = listens_to(&logs.ip);
-        let script = in_pod::script(&self.api, &[("listen", &listen), ("packer", PACKER)], &[LOAD], "load");
-        let takes = Side { pod: &self.pod, script };
-        let (told, _) = relay(&self.api, &gives, &takes).await?;
+        let told = self.load_from(api, seen, ordinal, &[("since", &since), ("until", &end)], "replay").await?;
         let last: Option<Change> = value(&told, "backup ends with").and_then(|line| line.parse().ok());
         if let Some(last) = last.filter(|last| last.at > backup.as_of()) {
             return Err(Why::Failed(format!(
                 "the binary logs of {} belong to another cluster: there, {since} is from {}, after the backup was made",
-                logs.pod.name, last.at
+                seen.pod_name(ordinal),
+                last.at
             )));
         }
         Ok(told.lines().rev().find_map(|line| line.parse().ok()))
     }
 
-    async fn run(&self, script: &str) -> Result<String, Why> {
+    /// Runs the SQL that the function `call` sends from a server of the cluster. Returns what that function has printed.
+    pub(super) async fn load_from(
+        &self,
+        api: &Api,
+        seen: &Snapshot,
+        ordinal: Ordinal,
+        own: &[(&str, &str)],
+        call: &str,
+    ) -> Result<String, Why> {
+        let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
+        let ip = seen.members.get(&ordinal).and_then(|member| member.pod.as_ref()?.ip.as_deref());
+        let listen = listens_to(ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?);
+        let to = way_to(&self.ip);
+        let own = [own, &[("to", &to), ("packer", PACKER)]].concat();
+        let gives = Side { pod: &pod, script: in_pod::script(api, &own, &[COPY, SEND], call) };
+        let takes = Side { pod: &self.pod, script: self.script(&[("listen", &listen), ("packer", PACKER)], "load") };
+        Ok(relay(&self.api, &gives, &takes).await?.0)
+    }
+
+    pub(super) fn script(&self, own: &[(&str, &str)], call: &str) -> String {
+        in_pod::script(&self.api, &[&[("volume", DRILL)], own].concat(), &[LOAD, FILES, SERVER], call)
+    }
+
+    pub(super) async fn run(&self, script: &str) -> Result<String, Why> {
         in_pod::printed(&self.api, &self.pod, script, HelperKind::Drill.lifetime()).await
     }
 }

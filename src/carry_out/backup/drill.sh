@@ -1,5 +1,8 @@
-# A temporary server on a backup. It listens on a socket in its own pod only. POSIX sh, after client.sh, common.sh and load.sh. Set by the
-# caller: home, an empty directory; lower, the server's lower_case_table_names.
+# A temporary server on a backup. It listens on a socket in its own pod only. POSIX sh, after client.sh, common.sh, load.sh and files.sh.
+# Set by the caller: volume, a mount path; lower, the lower_case_table_names of the backup, if it is known; datadir_of_cluster, if the files
+# will be copied there.
+
+home=$volume/.kubectl-mariadb
 
 begin() {
   umask 077
@@ -7,6 +10,22 @@ begin() {
   as_owner=''
   [ "$(id -u)" != 0 ] || { as_owner=--user=mysql && chown mysql: "$home" "$home/data" "$home/tmp"; }
   beat
+  write_settings
+}
+
+# The options of the cluster without which its files cannot be read.
+write_settings() {
+  [ ! -f /opt/bitnami/mariadb/conf/my.cnf ] || defaults=--defaults-file=/opt/bitnami/mariadb/conf/my.cnf
+  find_configured
+  printf '%s\n%s\n' "$configured" "$SERVER_OPTIONS" | sed 's/^--\(loose.\)\{0,1\}//' >"$home/options"
+  wanted='innodb.(page.size|data.file.path|undo.tablespaces|encrypt)|aria.(encrypt|block.size)|plugin.(load|dir|maturity)|[a-z]+.key.management'
+  { echo '[mysqld]'; grep -E "^($wanted|lower.case.table|character.set.server|collation.server)" "$home/options" | sed 's/^\([a-z]*.key.m\)/loose-\1/'; } >"$home/my.cnf"
+  [ -z "$lower" ] || echo "lower-case-table-names=$lower" >>"$home/my.cnf"
+  [ -n "$datadir_of_cluster" ] || return 0
+  # Old files would remain there, beside the new data.
+  other=$(grep -E '^(innodb.(log.group.home.dir|data.home.dir|undo.directory)|aria.log.dir.path|log.bin|relay.log)=.*/' "$home/options" |
+    grep -Ev "=(\.|$datadir_of_cluster)/?\$|^(log.bin|relay.log)=(\.|$datadir_of_cluster)/[^/]*\$" | head -n 1)
+  [ -z "$other" ] || fail "the cluster keeps files in another directory than its data ($other): restore it with --method logical"
 }
 
 # Starts the server, with an additional account without a password: binary logs that are applied may change all other accounts.
@@ -15,11 +34,12 @@ serve() {
   account="'$MARIADB_ROOT_USER'@localhost"
   printf '%s\n' "CREATE OR REPLACE USER $account;" "GRANT ALL PRIVILEGES ON *.* TO $account WITH GRANT OPTION;" >"$home/init.sql"
   [ -z "$as_owner" ] || chown -R mysql: "$home"
-  settings=--no-defaults
-  [ ! -e "$home/data/backup-my.cnf" ] || settings=--defaults-file=$home/data/backup-my.cnf
+  # Files for the cluster must work with the options of the cluster.
+  settings=--defaults-file=$home/my.cnf
+  [ ! -e "$home/data/backup-my.cnf" ] || [ -n "$datadir_of_cluster" ] || settings=--defaults-file=$home/data/backup-my.cnf
   "$tool" "$settings" $as_owner --datadir="$home/data" --socket="$home/socket" --pid-file="$home/pid" --tmpdir="$home/tmp" \
-    --init-file="$home/init.sql" --skip-networking --skip-log-bin --skip-slave-start --event-scheduler=OFF --wsrep-on=OFF \
-    --lower-case-table-names="$lower" --max-allowed-packet=1G --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=OFF \
+    --init-file="$home/init.sql" --skip-networking "${1:---skip-log-bin}" --skip-slave-start --event-scheduler=OFF --wsrep-on=OFF \
+    ${lower:+--lower-case-table-names="$lower"} --max-allowed-packet=1G --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=OFF \
     --loose-simple-password-check=OFF --loose-cracklib-password-check=OFF </dev/null >"$home/log" 2>&1 &
   server=$!
   until [ -S "$home/socket" ] && grep -q 'ready for connections' "$home/log"; do
@@ -32,30 +52,76 @@ serve() {
 start_dump() {
   begin
   find_tool mariadb-install-db mysql_install_db
-  "$tool" --no-defaults $as_owner --datadir="$home/data" --auth-root-authentication-method=normal --skip-test-db \
-    --lower-case-table-names="$lower" >"$home/log" 2>&1 </dev/null || fail "no empty database could be made: $(tail -n 3 "$home/log")"
+  "$tool" --defaults-file="$home/my.cnf" $as_owner --datadir="$home/data" --auth-root-authentication-method=normal --skip-test-db \
+    >"$home/log" 2>&1 </dev/null || fail "no empty database could be made: $(tail -n 3 "$home/log")"
   serve
   rest
+  [ -n "$packer" ] || trailer=$home/trailer
   load
 }
 
-# Starts it with the data of a physical copy.
-start_copy() {
+# Passes the decompressed backup to the command "$@".
+extract() {
+  unpacked=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | { "$@" >&2; echo "stored:$?" >&3; }; } 3>&1)
+  case $unpacked in *stored:0*) ;; *) fail "the files of the backup could not be extracted" ;; esac
+  case $unpacked in *unpacked:0*) ;; *) fail "the file could not be decompressed" ;; esac
+}
+
+# Applies the redo log of a physical copy.
+prepare() {
   begin
   find_tool mbstream
-  unpacked=$({ print_file | { "$packer" -q -dc; echo "unpacked:$?" >&3; } | { "$tool" -x -C "$home/data" >&2; echo "stored:$?" >&3; }; } 3>&1)
-  case $unpacked in *unpacked:0*) ;; *) fail "the file could not be decompressed" ;; esac
-  case $unpacked in *stored:0*) ;; *) fail "the files of the backup could not be written" ;; esac
+  extract "$tool" -x -C "$home/data"
   # mariadb-backup writes this file last: without it, the copy is incomplete.
   [ -e "$home/data/mariadb_backup_info" ] || [ -e "$home/data/xtrabackup_info" ] || fail "the backup ended before it was complete"
   find_tool mariadb-backup mariabackup
   "$tool" --prepare --target-dir="$home/data" >"$home/log" 2>&1 </dev/null || fail "the backup cannot be prepared: $(tail -n 3 "$home/log")"
+}
+
+prepare_copy() { prepare; rest; echo "$done"; }
+
+start_copy() { prepare; serve; rest; echo "$done"; }
+
+# Moves the files whose names are on stdin to the temporary server.
+adopt() {
+  while IFS= read -r name; do mv "$name" "$home/data/" || return; done
+}
+
+# Starts it with the files of a snapshot, which are on the volume already. $pod: its name is in the path if pods share a volume.
+start_snapshot() {
+  begin
+  found=$(find "$volume" -maxdepth 6 -name '.?*' -prune -o -name ibdata1 -print 2>/dev/null)
+  [ "$(echo "$found" | wc -l)" -eq 1 ] || found=$(echo "$found" | grep -F "/$pod/")
+  [ -f "$found" ] || fail "the snapshot does not contain exactly one data directory"
+  cd "${found%/*}" || fail "the snapshot cannot be read"
+  # Another program may have taken it without a lock.
+  [ -n "$pod" ] || { recover; return; }
+  engine_files | adopt || fail "the files of the snapshot cannot be moved"
   serve
   rest
   echo "$done"
 }
 
-# Reads every table.
+# Starts it with an archive of a data directory.
+start_archive() {
+  begin
+  mkdir "$home/archive" && cd "$home/archive" || fail "the volume of the temporary server cannot be written"
+  extract tar -x -f - --no-same-owner
+  [ -f ibdata1 ] || fail "the archive contains no database"
+  recover
+}
+
+# Starts it with the files in the current directory. After a crash, only the binary log shows which transactions were committed.
+recover() {
+  binlog=$(for index in *.index; do case $index in *relay*|'*.index') ;; *) echo "${index%.index}"; break ;; esac; done)
+  [ -z "$binlog" ] || sed -i 's,.*/,./,' "$binlog.index"
+  { engine_files; log_files; ls ddl_recovery.log 2>/dev/null; } | adopt || fail "the files of the backup cannot be moved"
+  serve ${binlog:+"--log-bin=$binlog"}
+  rest
+  echo "$done"
+}
+
+# Reads every table, counts the rows of users, and reads the position in the restored files.
 check() {
   find_server
   find_socket
@@ -63,9 +129,59 @@ check() {
   beat
   "$tool" --no-defaults --user="$MARIADB_ROOT_USER" --socket="$socket" --all-databases --check >"$home/checked" 2>&1 </dev/null ||
     fail "the tables could not be checked: $(tail -n 3 "$home/checked")"
+  find_client && log_in
+  rows=$(ask "SELECT CONCAT('SET @n = @n + (SELECT COUNT(*) FROM \`', REPLACE(TABLE_SCHEMA, '\`', '\`\`'), '\`.\`', \
+    REPLACE(TABLE_NAME, '\`', '\`\`'), '\`);') FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') \
+    AND ENGINE IN ('InnoDB', 'Aria', 'MyISAM') AND TABLE_SCHEMA NOT IN ('mysql', 'sys')" |
+    { echo 'SET @n = 0;'; sed 's/\\\\/\\/g'; echo 'SELECT @n;'; } | query) || fail "the rows could not be counted"
+  position=$({ cut -d ' ' -f 1 "$home"/data/*_galera_info; cut -f 3 "$home"/data/*_binlog_info; ask 'SELECT @@gtid_slave_pos'; } 2>/dev/null |
+    grep -m 1 .)
   rest
   # Warnings do not count: a MyISAM table that was open when it was copied causes one.
   grep -i -B 1 '^error ' "$home/checked" >&2 && fail "tables are damaged"
+  echo "kubectl-mariadb: rows $rows"
+  [ -z "$position" ] || echo "kubectl-mariadb: position $position"
   echo "kubectl-mariadb: tables $(grep -c ' OK$' "$home/checked")"
   echo "$done"
+}
+
+# Makes the files fit for every server of a cluster, and shuts the server down. $events: a list in SQL of the scheduled events that ran.
+# $made: the version that made the backup, if it is known.
+#
+# The events are disabled, and marked by originator 0 for the one server that will run them. The probes of the official image have an account whose
+# password differs between servers: all get a new one.
+finish() {
+  find_server
+  find_socket
+  find_client && log_in
+  [ -z "$(find "$home/data" -name '*.isl' | head -n 1)" ] || fail "a table has a DATA DIRECTORY: restore it with --method logical"
+  runs=$(ask 'SELECT VERSION()')
+  case $runs in "${made%.*}"${made:+.}*) ;; *) fail "the backup was made by MariaDB $made, and the cluster has $runs" ;; esac
+  probe=$(od -An -N16 -tx1 /dev/urandom | tr -d ' \n')
+  probes="User = 'healthcheck' AND Host IN ('localhost', '127.0.0.1', '::1')"
+  beat
+  query >&2 <<SQL || fail "the restored files could not be adapted to the cluster"
+SET SESSION sql_mode = '';
+SET GLOBAL gtid_slave_pos = '';
+UPDATE mysql.event SET originator = IF(status = 'ENABLED' OR name IN ($events), 0, 4294967295), status = 'SLAVESIDE_DISABLED' WHERE status <> 'DISABLED';
+SET @probes = (SELECT COUNT(*) FROM mysql.global_priv WHERE $probes);
+UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '\$.authentication_string', PASSWORD('$probe')) WHERE $probes AND @probes = 3;
+DROP USER '$MARIADB_ROOT_USER'@localhost;
+SHUTDOWN;
+SQL
+  while [ -n "$pid" ]; do sleep 0.2; find_server; done 2>/dev/null
+  grep -q ': Shutdown complete$' "$home/log" || fail "the temporary server did not shut down: $(tail -n 3 "$home/log")"
+  (umask 077 && echo "$probe" >"$home/finished") && sync -f "$home" || fail "the volume of the temporary server cannot be written"
+  rest
+  echo "$done"
+}
+
+# Sends that password and the files to the address $to.
+give_files() {
+  [ -s "$home/finished" ] && cd "$home/data" || fail "the volume does not contain the restored backup"
+  beat
+  ended=$({ { cat "$home/finished" && engine_files | tar -c -f - -T -; echo "read:$?" >&3; } |
+    socat -u -b 262144 STDIN "$to,retry=20,interval=1,connect-timeout=5" >&2; echo "sent:$?"; } 3>&1)
+  rest
+  case $ended in *read:0*sent:0*) echo "$done" ;; *) fail "the files were not sent" ;; esac
 }

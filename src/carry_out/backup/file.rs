@@ -4,8 +4,10 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use jiff::Timestamp;
+
 use crate::api::transfer::checksum;
-use crate::model::backup::{Backup, Dump, readable};
+use crate::model::backup::{Backup, Dump, Stored, method_by_name, readable};
 
 /// A file that is being written under another name. Dropped before it is complete, it is deleted.
 pub(super) struct Part {
@@ -67,28 +69,36 @@ pub fn remove(file: &Path) {
 /// What is wrong with it, as one sentence.
 pub fn described(file: &Path) -> Result<Backup, String> {
     let path = with(file, ".json");
-    let text = fs::read_to_string(&path).map_err(|problem| {
-        let what = if problem.kind() == io::ErrorKind::NotFound { "does not exist".to_owned() } else { problem.to_string() };
-        format!("the description of this backup, {}, {what}", path.display())
-    })?;
-    readable(&text).map_err(|why| format!("{} {why}", path.display()))
+    match fs::read_to_string(&path) {
+        Ok(text) => readable(&text).map_err(|why| format!("{} {why}", path.display())),
+        Err(problem) if problem.kind() == io::ErrorKind::NotFound => {
+            stored(file).map_err(|problem| format!("{} cannot be read: {problem}", file.display()))?.described()
+        }
+        Err(problem) => Err(format!("{} cannot be read: {problem}", path.display())),
+    }
 }
 
-/// The backups in a folder, the newest first, and whether each has the size in its description.
+fn stored(file: &Path) -> io::Result<Stored> {
+    let (metadata, name) = (fs::metadata(file)?, file.file_name().unwrap_or_default().to_string_lossy().into_owned());
+    let modified = Timestamp::try_from(metadata.modified()?).and_then(|at| Timestamp::from_second(at.as_second()));
+    Ok(Stored::new(name, metadata.len(), modified.map_err(io::Error::other)?))
+}
+
+/// The backups in a folder, and files with the names of backups.
 ///
 /// # Errors
 /// The folder cannot be read.
-pub fn all(folder: &Path) -> io::Result<Vec<(PathBuf, Backup, bool)>> {
+pub fn all(folder: &Path) -> io::Result<Vec<Stored>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        let Some(file) = path.to_str().and_then(|path| path.strip_suffix(".json")).map(PathBuf::from) else { continue };
+        let Some(file) = stored(&path).ok().filter(|file| path.is_file() && !file.name.ends_with(".json")) else { continue };
         // Other programs write such files, too.
-        let Ok(backup) = described(&file) else { continue };
-        let is_whole = fs::metadata(&file).is_ok_and(|file| file.len() == backup.dump.size_bytes);
-        found.push((file, backup, is_whole));
+        let backup = fs::read_to_string(with(&path, ".json")).ok().and_then(|text| readable(&text).ok());
+        if backup.is_some() || method_by_name(&file.name).is_some() {
+            found.push(Stored { backup, ..file });
+        }
     }
-    found.sort_by(|(one, a, _), (other, b, _)| b.began.cmp(&a.began).then_with(|| one.cmp(other)));
     Ok(found)
 }
 
@@ -99,12 +109,5 @@ pub fn all(folder: &Path) -> io::Result<Vec<(PathBuf, Backup, bool)>> {
 pub fn intact(file: &Path, dump: &Dump) -> Result<(), String> {
     let read = File::open(file).and_then(|mut file| checksum(&mut file));
     let (size, sha256) = read.map_err(|problem| format!("{} cannot be read: {problem}", file.display()))?;
-    if size != dump.size_bytes {
-        return Err(format!("{} has {size} bytes instead of {}", file.display(), dump.size_bytes));
-    }
-    if sha256 == dump.sha256 {
-        Ok(())
-    } else {
-        Err(format!("{} was changed since it was made: its checksum differs", file.display()))
-    }
+    dump.compare(file.display(), size, &sha256)
 }

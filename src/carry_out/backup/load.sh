@@ -1,4 +1,4 @@
-# Runs compressed SQL. POSIX sh, after client.sh and common.sh. Set by the caller: packer (the program that decompresses it), and listen (an
+# Runs compressed SQL. POSIX sh, after client.sh and common.sh. Set by the caller: packer (the program that decompresses it, if known), and listen (an
 # address for socat) or from (a path). If both are empty, the SQL comes from stdin and has $size bytes.
 
 print_file() {
@@ -6,6 +6,28 @@ print_file() {
   elif [ -n "$from" ]; then cat "$from"
   else head -c "$size"
   fi
+}
+
+# Decompresses stdin. Without $packer, the first two bytes show the program.
+unpack() {
+  [ -z "$packer" ] || { "$packer" -q -dc; return; }
+  set -- $(dd bs=1 count=2 2>/dev/null | od -An -to1)
+  case $1$2 in
+    037213) set -- "$@" 'gzip -dc' ;;
+    050265) set -- "$@" 'zstd -q -dc' ;;
+    102132) set -- "$@" 'bzip2 -dc' ;;
+    375067) set -- "$@" 'xz -dc' ;;
+  esac
+  { printf "\\$1\\$2"; cat; } | ${3:-cat}
+}
+
+# A dump that ends between two statements loads without an error. If $trailer names a file, the last line of a whole dump is written to it.
+# A dump of a single database names it only in its header.
+note_end() {
+  [ -n "$trailer" ] || { cat; return; }
+  LC_ALL=C sed -e '/^-- Host: /h' -e '/^-- Current Database: /h' \
+    -e '/^-- .*able structure for /{x;s/^-- Host: .* Database: \([^`][^`]*\)$/CREATE DATABASE IF NOT EXISTS `\1`; USE `\1`;/p;s/.*//;x;}' \
+    -e "\${/^-- Dump completed/w $trailer" -e '}'
 }
 
 # Removes the first line of a newer dump, which enables sandbox mode: clients from before June 2024 do not understand it. Tables may be older
@@ -43,14 +65,15 @@ load() {
   find_socket
   find_client || fail "the container has no mariadb client"
   log_in
-  command -v "$packer" >/dev/null 2>&1 || fail "the container has no $packer"
+  [ -z "$packer" ] || command -v "$packer" >/dev/null 2>&1 || fail "the container has no $packer"
   beat
   accept_all >&2
-  ended=$({ print_file | { "$packer" -q -dc; echo "unpacked:$?" >&3; } | prepare_sql |
+  ended=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | note_end | prepare_sql |
     { query --max-allowed-packet=1G --binary-mode >&2; echo "loaded:$?" >&3; }; } 3>&1)
   accept_as_before >&2
   rest
   case $ended in *loaded:0*) ;; *) fail "the file was loaded in part" ;; esac
   case $ended in *unpacked:0*) ;; *) fail "the file could not be decompressed" ;; esac
+  [ -z "$trailer" ] || [ -s "$trailer" ] || fail "the dump is incomplete, or was made without comments: its last line is not '-- Dump completed'"
   echo "$done"
 }

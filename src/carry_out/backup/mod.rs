@@ -6,7 +6,9 @@ pub mod errant;
 mod file;
 pub mod operated;
 mod relay;
+mod replace;
 mod restore;
+pub mod snapshot;
 pub mod store;
 
 use std::fs::File;
@@ -21,9 +23,10 @@ use crate::api::transfer::{Received, receive, send, value};
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
 use crate::decide::dump::Awaited;
-use crate::model::backup::{Backup, Compression, Contents, Database, Dump, Method};
+use crate::model::backup::{Backup, Compression, Contents, Database, Dump, Method, Origin};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::model::position::Position;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::process::Clock;
@@ -32,12 +35,13 @@ use super::in_pod;
 use super::seed::COPY;
 use super::server::Connection;
 
-use bucket::Objects;
+use bucket::ObjectStore;
 use file::{Part, describe};
 pub use file::{all, described, intact, remove};
 use store::Store;
 
 const SEND: &str = include_str!("send.sh");
+const FILES: &str = include_str!("files.sh");
 const LOAD: &str = include_str!("load.sh");
 
 /// Views are no tables of their own.
@@ -118,18 +122,11 @@ pub struct Order<'a> {
     /// Whether a dump can contain a GTID position: that of the server's binary log.
     pub has_binlog: bool,
     pub contents: Contents,
-    pub origin: Origin,
-    pub clock: Clock,
-}
-
-/// The server in the description of a backup.
-pub struct Origin {
-    pub namespace: String,
-    pub name: String,
-    pub pod: String,
-    pub server_version: String,
+    pub origin: Option<Origin>,
+    pub galera_position: Option<Position>,
     /// Of a temporary server: since when its contents do not change any more, and their GTID position.
     pub as_of: Option<(Timestamp, Option<String>)>,
+    pub clock: Clock,
 }
 
 /// Where a backup is stored.
@@ -137,7 +134,7 @@ pub struct Origin {
 pub enum To<'a> {
     Local(&'a Path),
     Claim(&'a Store<'a>, &'a str),
-    Bucket(&'a Objects, &'a str),
+    Bucket(&'a ObjectStore, &'a str),
 }
 
 /// A backup that has arrived.
@@ -164,10 +161,20 @@ impl<'a> Order<'a> {
             name: seen.target.name.clone(),
             pod: pod.name.clone(),
             server_version: server.version.to_string(),
-            as_of: None,
         };
         let (method, has_binlog) = (Method::Logical, server.binlog.enabled);
-        Ok(Self { api, pod, ip, method, has_binlog, contents: Contents::default(), origin, clock })
+        Ok(Self {
+            api,
+            pod,
+            ip,
+            method,
+            has_binlog,
+            contents: Contents::default(),
+            origin: Some(origin),
+            galera_position: server.galera_position(),
+            as_of: None,
+            clock,
+        })
     }
 
     /// Makes the backup, and describes it. `told`: the number of bytes so far.
@@ -193,14 +200,12 @@ impl<'a> Order<'a> {
     }
 
     fn described(&self, began: Timestamp, sent: Sent) -> Backup {
-        let (as_of, gtid) = self.origin.as_of.clone().unwrap_or((began, sent.gtid));
+        let (as_of, gtid) = self.as_of.clone().unwrap_or((began, sent.gtid));
         Backup {
             format: self.method.format(),
             method: self.method,
-            namespace: self.origin.namespace.clone(),
-            name: self.origin.name.clone(),
-            pod: self.origin.pod.clone(),
-            server_version: self.origin.server_version.clone(),
+            origin: self.origin.clone(),
+            galera_position: self.galera_position,
             began: as_of,
             ended: sent.ended.unwrap_or_else(|| second(self.clock)),
             gtid,
@@ -218,7 +223,7 @@ impl<'a> Order<'a> {
                 let names: Vec<String> = self.contents.databases.iter().map(|database| quoted(&database.name)).collect();
                 format!("dump {}", names.join(" "))
             }
-            Method::Physical => "copy".to_owned(),
+            Method::Physical | Method::Snapshot | Method::Offline => "copy".to_owned(),
         };
         let enabling = enabling(&self.contents.events);
         in_pod::script(
@@ -248,7 +253,7 @@ impl<'a> Order<'a> {
 
 impl Order<'_> {
     /// The object appears when it is complete.
-    async fn upload(&self, objects: &Objects, key: &str, mut told: impl FnMut(u64)) -> Result<Sent, Why> {
+    async fn upload(&self, objects: &ObjectStore, key: &str, mut told: impl FnMut(u64)) -> Result<Sent, Why> {
         let mut upload = objects.upload(key).await?;
         let (script, mut size) = (self.script(""), 0);
         let taken = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
@@ -270,7 +275,12 @@ impl Sent {
         let ended = value(said, "clock").and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
         let left_out =
             said.lines().filter_map(|line| line.strip_prefix("kubectl-mariadb: left out ")).map(str::to_owned).collect();
-        Ok(Self { dump: Dump { compression, size_bytes, sha256 }, left_out, gtid: gtid(said), ended })
+        Ok(Self {
+            dump: Dump { compression: Some(compression), size_bytes, sha256: Some(sha256) },
+            left_out,
+            gtid: gtid(said),
+            ended,
+        })
     }
 }
 
@@ -286,7 +296,7 @@ fn second(clock: Clock) -> Timestamp {
 /// Why it was not run to its end.
 pub async fn load(api: &Api, pod: &PodRef, dump: &Dump, file: &Path) -> Result<(), Why> {
     let size = dump.size_bytes.to_string();
-    let script = in_pod::script(api, &[("size", &size), ("packer", dump.compression.program())], &[LOAD], "load");
+    let script = in_pod::script(api, &[("size", &size), ("packer", dump.packer())], &[LOAD], "load");
     send_file(api, pod, &script, file).await
 }
 

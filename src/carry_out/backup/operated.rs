@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::api::Api;
-use crate::api::objects::{Scope, list_backup_runs};
+use crate::api::objects::{Scope, list_backup_runs, list_backups};
 use crate::api::writes::{Denied, Resource, create, delete, read};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Target;
@@ -33,11 +33,11 @@ impl Description<'_> {
         format!("{} {}", self.kind.name(), self.name)
     }
 
-    /// Makes one backup, and returns the name of its Job. `stamp`: makes that name unique.
+    /// Makes one backup, and returns the name of its Job: a snapshot has none. `stamp`: makes that name unique.
     ///
     /// # Errors
     /// It was not begun, or it failed.
-    pub async fn run(&self, stamp: &str, check: Duration, mut told: impl FnMut(&str)) -> Result<String, Why> {
+    pub async fn run(&self, stamp: &str, check: Duration, mut told: impl FnMut(&str)) -> Result<Option<String>, Why> {
         let (api, namespace) = (self.api, self.target.namespace.as_str());
         let object = read(api, self.resource(), namespace, self.name).await.map_err(|denied| match denied {
             Denied::Gone => Why::Failed(format!("there is no {} in namespace {namespace}", self.words())),
@@ -52,11 +52,14 @@ impl Description<'_> {
         if self.kind == BackupKind::Logical && !object["spec"]["schedule"].is_null() {
             let cron = read(api, Resource::CronJobs, namespace, self.name).await?;
             create(api, Resource::Jobs, namespace, &job(&cron, &name), false).await?;
-            return self.ended(&name, None, check, &mut told).await;
+            return self.ended(&name, None, check, &mut told).await.map(Some);
         }
         let copy = self.copy(&object, &name).await?;
         let made = create(api, self.resource(), namespace, &copy, false).await?;
-        self.ended(&name, made["metadata"]["uid"].as_str(), check, &mut told).await
+        if !object["spec"]["storage"]["volumeSnapshot"].is_null() {
+            return self.snapshot_ended(&name, made["metadata"]["uid"].as_str(), check).await.map(|()| None);
+        }
+        self.ended(&name, made["metadata"]["uid"].as_str(), check, &mut told).await.map(Some)
     }
 
     /// The same backup without a schedule, on the same volume.
@@ -107,6 +110,24 @@ impl Description<'_> {
                 None => {}
             }
             sleep(check).await;
+        }
+    }
+
+    /// Only the condition of the object shows how a snapshot ends.
+    async fn snapshot_ended(&self, name: &str, uid: Option<&str>, check: Duration) -> Result<(), Why> {
+        let began = Instant::now();
+        loop {
+            let found = list_backups(self.api, self.group, self.kind, Scope::Namespace(&self.target.namespace)).await;
+            let mut all = found.known().map_err(Clone::clone)?.values().flatten().map(|(_, backup)| backup);
+            let backup = all.find(|backup| backup.name == name).ok_or_else(|| Why::Failed(format!("{name} was deleted")))?;
+            match backup.last_failure() {
+                Some((_, why)) => return Err(Why::Failed(why)),
+                None if backup.last_success().is_some() => return Ok(()),
+                None if backup.last_scheduled.is_none() && began.elapsed() > BEGINS => {
+                    return Err(self.not_begun(name, uid).await);
+                }
+                None => sleep(check).await,
+            }
         }
     }
 

@@ -101,6 +101,22 @@ print_dump() {
       -e "$enabling" 2>&5
 }
 
+# Sends the accounts and their privileges as SQL, which replaces those of the same names.
+accounts() {
+  find_server
+  find_socket
+  find_client && log_in
+  find_tool mariadb-dump mysqldump
+  send print_accounts
+}
+
+print_accounts() {
+  echo 'USE mysql;'
+  { $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls --default-character-set=utf8mb4 --compact --replace \
+    --no-create-info --skip-lock-tables --skip-triggers mysql global_priv db tables_priv columns_priv procs_priv proxies_priv roles_mapping \
+    </dev/null; echo "made:$?" >&3; } | sed '/^\/\*M!999999/d'
+}
+
 # Copies all files of the server with mariadb-backup.
 copy() {
   begin_copy

@@ -28,8 +28,8 @@ const BRIEF: Duration = Duration::from_secs(60);
 /// A helper pod that mounts the PVC.
 pub struct Store<'a> {
     api: &'a Api,
-    pod: PodRef,
-    ip: String,
+    pub(super) pod: PodRef,
+    pub(super) ip: String,
 }
 
 impl<'a> Store<'a> {
@@ -62,15 +62,12 @@ impl<'a> Store<'a> {
     /// There is no such backup, or it is damaged.
     pub async fn intact(&self, file: &str) -> Result<Backup, Why> {
         let backup = self.backup(file).await?;
-        let printed = self.run(&[("file", file)], "sum", HelperKind::Store.lifetime()).await?;
-        if value(&printed, "sha256") == Some(&backup.dump.sha256) {
-            return Ok(backup);
+        if backup.dump.sha256.is_some() {
+            let printed = self.run(&[("file", file)], "sum", HelperKind::Store.lifetime()).await?;
+            let (size, sha256) = measured(&printed).ok_or_else(|| Why::Failed(format!("the checksum of {file} is unknown")))?;
+            backup.dump.compare(file, size, &sha256).map_err(Why::Failed)?;
         }
-        let size = value(&printed, "size").and_then(|size| size.parse::<u64>().ok());
-        Err(Why::Failed(match size.filter(|size| *size != backup.dump.size_bytes) {
-            Some(size) => format!("{file} has {size} bytes instead of {}", backup.dump.size_bytes),
-            None => format!("{file} was changed since it was made: its checksum differs"),
-        }))
+        Ok(backup)
     }
 
     /// The description of a backup.
@@ -80,7 +77,7 @@ impl<'a> Store<'a> {
     pub async fn backup(&self, file: &str) -> Result<Backup, Why> {
         let found = stored(&self.run(&[("file", file)], "list", BRIEF).await?).pop();
         let found = found.ok_or_else(|| Why::Failed(format!("there is no file {file} on this volume")))?;
-        found.backup.ok_or_else(|| Why::Failed(format!("{file} has no readable description {file}.json beside it")))
+        found.described().map_err(Why::Failed)
     }
 
     /// Copies a backup to a local file.
@@ -98,9 +95,7 @@ impl<'a> Store<'a> {
             std::io::Write::write_all(&mut part.file, bytes)
         });
         let received = received.await.map_err(|cut| cut.why(local))?;
-        if received.sha256 != backup.dump.sha256 {
-            return Err(Why::Failed(format!("{file} was changed since it was made: its checksum differs")));
-        }
+        backup.dump.compare(file, received.size, &received.sha256).map_err(Why::Failed)?;
         part.keep().map_err(local)?;
         describe(to, &backup).map_err(local)?;
         Ok(backup)
@@ -125,9 +120,8 @@ impl<'a> Store<'a> {
             never = watch => never,
         };
         let sent = relayed.and_then(|(given, taken)| {
-            let size = value(&taken, "size").filter(|size| value(&given, "sent") == Some(size));
-            let arrived = || Some((size?.parse().ok()?, value(&taken, "sha256")?.to_owned()));
-            let (size, sha256) = arrived().ok_or_else(|| Why::Failed("not everything has arrived on the volume".to_owned()))?;
+            let arrived = measured(&taken).filter(|(size, _)| value(&given, "sent") == Some(&size.to_string()));
+            let (size, sha256) = arrived.ok_or_else(|| Why::Failed("not everything has arrived on the volume".to_owned()))?;
             Sent::new(&given, size, sha256)
         });
         if sent.is_err() {
@@ -158,6 +152,11 @@ impl<'a> Store<'a> {
     }
 }
 
+/// The size and the checksum of a file in the output of a script.
+pub(super) fn measured(printed: &str) -> Option<(u64, String)> {
+    Some((value(printed, "size")?.parse().ok()?, value(printed, "sha256")?.to_owned()))
+}
+
 /// The files in the output of the script `list`.
 fn stored(printed: &str) -> Vec<Stored> {
     const FILE: &str = "kubectl-mariadb: file ";
@@ -167,10 +166,11 @@ fn stored(printed: &str) -> Vec<Stored> {
             let mut words = line.splitn(3, ' ');
             let (size_bytes, modified) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
             let modified = Timestamp::from_second(modified).ok()?;
-            Some(Stored { name: words.next()?.to_owned(), size_bytes, modified, backup: None })
+            Some(Stored::new(words.next()?.to_owned(), size_bytes, modified))
         });
         match (named, files.last_mut()) {
             (Some(stored), _) => files.push((stored, String::new())),
+            (None, Some((stored, _))) if line == "kubectl-mariadb: cut" => stored.is_cut = true,
             (None, Some((_, text))) if line != in_pod::DONE => text.push_str(line),
             (None, _) => {}
         }

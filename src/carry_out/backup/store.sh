@@ -55,11 +55,14 @@ list() {
     [ -f "$name" ] || continue
     case $name in *.json|*.json.part) continue ;; esac
     echo "kubectl-mariadb: file $(stat -c '%s %Y' "$name") $name"
-    [ ! -f "$name.json" ] || head -c 65536 "$name.json"
+    if [ -f "$name.json" ]; then head -c 1000000 "$name.json"; elif is_cut "$name"; then echo "kubectl-mariadb: cut"; fi
     echo
   done
   echo "$done"
 }
+
+# An uncompressed dump without its last line.
+is_cut() { head -c 200 "$1" | grep -q '^-- M[a-zA-Z]* dump' && ! tail -c 100 "$1" | grep -q '^-- Dump completed'; }
 
 sum() {
   beat

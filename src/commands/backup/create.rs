@@ -3,68 +3,99 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::api::PodRef;
-use crate::carry_out::backup::bucket::Objects;
+use crate::carry_out::backup::bucket::ObjectStore;
 use crate::carry_out::backup::operated::Description;
+use crate::carry_out::backup::snapshot::NewSnapshot;
 use crate::carry_out::backup::store::Store;
 use crate::carry_out::backup::{Order, To, contents, events};
 use crate::cli::Request;
-use crate::cli::backup::{Beside, Create, Method};
+use crate::cli::backup::{BackupMethod, Beside, Create};
 use crate::decide::dump::{awaited, source};
 use crate::failure::{Exit, Failure, Kind};
-use crate::model::backup::{self, Backup, Database, is_own, listed};
+use crate::model::backup::{Backup, Database, Method, is_own, listed};
 use crate::model::fact::Why;
+use crate::model::names::Ordinal;
 use crate::model::operator::BackupKind;
 use crate::model::place::{Destination, OnClaim, Place};
 use crate::model::snapshot::Snapshot;
-use crate::model::transfer::Bytes;
 use crate::observe::{self, Depth};
 use crate::output::Printer;
 use crate::output::backup::{RanBackup, StoredBackup};
+use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, limited, run_async, until_interrupted};
 
-use super::site::Site;
-
-/// Between two lines about the progress.
-const OFTEN: Duration = Duration::from_secs(10);
+use super::near::file_of;
+use super::site::{Site, failed};
 
 /// `backup create`.
 pub fn create(request: &Request, args: &Create, process: &Process, printer: &mut Printer) -> Exit {
-    match &args.to {
-        Destination::Place(place) => create_at(place, request, args, process, printer),
-        Destination::Object(kind, name) => operated((*kind, name), request, args, process, printer),
+    match (method(args), &args.to) {
+        (Err(why), _) => printer.fail(&Failure::new(Kind::Usage, why)),
+        (Ok(_), Some(Destination::Object(kind, name))) => operated((*kind, name), request, args, process, printer),
+        (Ok(method), _) => match run_async(false, recorded(method, request, args, process, printer)) {
+            Ok((place, backup)) => printer.show(&StoredBackup::new(&place, &backup)),
+            Err(failure) => printer.fail(&failure),
+        },
     }
 }
 
-fn create_at(place: &Place, request: &Request, args: &Create, process: &Process, printer: &mut Printer) -> Exit {
-    let work = async {
-        if let Place::Local(file) = place {
-            free(file)?;
-        }
-        let site = Site::find(request, args.target.as_ref(), None, process).await?;
-        let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
-        let seen = observe::cluster(&site.api, &site.target, depth).await?;
-        let objects = if let Place::Bucket { bucket, .. } = place { Some(Objects::new(bucket, &process.env)?) } else { None };
-        let making = Box::pin(making((place, objects.as_ref()), &site, &seen, args, printer));
-        let made = match place {
-            // It ends by itself when its helper pod is removed.
-            Place::Claim(_) => making.await,
-            Place::Local(_) | Place::Bucket { .. } => ended(process, args.timeout, making).await,
-        };
-        if let (Err(_), Some(objects)) = (&made, &objects) {
-            objects.abandon().await;
-        }
-        let (place, backup) = made?;
-        if let Err(denied) = site.record(&place, &backup).await {
-            let why = Why::from(denied);
-            printer
-                .progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {why}"));
-        }
-        Ok((place, backup))
+/// The method, unless the flags contradict each other.
+fn method(args: &Create) -> Result<Method, &'static str> {
+    let to_snapshot = matches!(args.to, Some(Destination::Place(Place::Snapshot(_))));
+    let method = match args.method {
+        None if to_snapshot => Method::Snapshot,
+        None | Some(BackupMethod::Logical) => Method::Logical,
+        Some(BackupMethod::Physical) => Method::Physical,
+        Some(BackupMethod::Snapshot) => Method::Snapshot,
     };
-    match run_async(false, work) {
-        Ok((place, backup)) => printer.show(&StoredBackup::new(&place, &backup)),
-        Err(failure) => printer.fail(&failure),
+    if matches!(args.to, Some(Destination::Object(..)))
+        && (args.method.is_some() || args.from.is_some() || !args.database.is_empty())
+    {
+        Err("the object of mariadb-operator describes the backup: leave out --method, --from and -D")
+    } else if args.to.is_some() && to_snapshot != (method == Method::Snapshot) {
+        Err("--method snapshot and --to volumesnapshot/NAME belong together: leave out one of the flags")
+    } else if args.snapshot_class.is_some() && method != Method::Snapshot {
+        Err("--snapshot-class requires --method snapshot")
+    } else if method != Method::Logical && !args.database.is_empty() {
+        Err("a physical backup or a snapshot contains all databases: leave out -D, or use --method logical")
+    } else {
+        Ok(method)
+    }
+}
+
+/// Makes the backup, and records it for `status`.
+async fn recorded(
+    method: Method,
+    request: &Request,
+    args: &Create,
+    process: &Process,
+    printer: &mut Printer,
+) -> Result<(Place, Backup), Failure> {
+    let site = Site::find(request, args.target.as_ref(), None, process).await?;
+    let place = named(args, method, &format!("{}-{}", site.target.name, process.clock.now().strftime("%Y%m%dT%H%M%SZ")));
+    if let Place::Local(file) = &place {
+        free(file)?;
+    }
+    let seen = site.seen(request.pod_timeout).await?;
+    let backup = Box::pin(stored(&place, method, &site, &seen, args, printer)).await?;
+    if let Err(denied) = site.record(&place, &backup).await {
+        let why = Why::from(denied);
+        printer.progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {why}"));
+    }
+    Ok((place, backup))
+}
+
+/// The place of the backup, with `name` unless the user has given one.
+fn named(args: &Create, method: Method, name: &str) -> Place {
+    let Some(Destination::Place(place)) = args.to.clone() else {
+        return if method == Method::Snapshot { Place::Snapshot(name.to_lowercase()) } else { Place::Local(name.into()) };
+    };
+    match place {
+        Place::Local(folder) if folder.is_dir() => Place::Local(folder.join(name)),
+        Place::Claim(OnClaim { claim, file: None }) => Place::Claim(OnClaim { claim, file: Some(name.to_owned()) }),
+        Place::Bucket { bucket, key } if key.is_empty() || key.ends_with('/') => Place::Bucket { bucket, key: key + name },
+        Place::Snapshot(given) if given.is_empty() => Place::Snapshot(name.to_lowercase()),
+        place => place,
     }
 }
 
@@ -110,67 +141,61 @@ fn operated(
     }
 }
 
-/// Also returns where the backup is.
-async fn making(
-    (place, objects): (&Place, Option<&Objects>),
+/// The server that is backed up, once it has what clients have committed so far.
+async fn order<'a>(site: &'a Site<'_>, seen: &Snapshot, ordinal: Ordinal, databases: &[String]) -> Result<Order<'a>, Failure> {
+    let unseen = |why: Why| Failure::new(Kind::Unobserved, format!("{} cannot be backed up: {why}", seen.pod_name(ordinal)));
+    let order = Order::of(&site.api, seen, ordinal, site.process.clock).map_err(unseen)?;
+    let mut there = contents(&site.api, &order.pod, &awaited(seen, ordinal)).await.map_err(|denied| unseen(denied.into()))?;
+    there.databases = wanted(there.databases, databases, &order.pod.name)?;
+    there.events = events(&site.api, seen).await;
+    Ok(Order { contents: there, ..order })
+}
+
+/// Makes the backup. What remains of a failed one is deleted, also after Ctrl-C.
+async fn stored(
+    place: &Place,
+    method: Method,
     site: &Site<'_>,
     seen: &Snapshot,
     args: &Create,
     printer: &mut Printer,
-) -> Result<(Place, Backup), Failure> {
-    let api = &site.api;
+) -> Result<Backup, Failure> {
+    let (api, process) = (&site.api, site.process);
     let choice = source(seen, args.from.as_ref().map(|pod| pod.0.as_str()))?;
-    let pod = PodRef::of(&seen.objects.stateful_set, choice.ordinal);
-    let unseen = |why: Why| Failure::new(Kind::Unobserved, format!("{} cannot be backed up: {why}", pod.name));
-    let mut there = contents(api, &pod, &awaited(seen, choice.ordinal)).await.map_err(|denied| unseen(denied.into()))?;
-    there.databases = wanted(there.databases, &args.database, &pod.name)?;
-    there.events = events(api, seen).await;
-    let names: Vec<&str> = there.databases.iter().map(|database| database.name.as_str()).collect();
-    let method = match args.method {
-        Method::Logical => backup::Method::Logical,
-        Method::Physical if args.database.is_empty() => backup::Method::Physical,
-        Method::Physical => {
-            let failure = Failure::new(Kind::Usage, "a physical backup contains all databases".to_owned());
-            return Err(failure.hint("leave out -D, or use --method logical"));
-        }
-    };
-    printer.progress(&format!("backing up {} on {}, {}", listed(&names), pod.name, choice.role));
-    let order = Order::of(api, seen, choice.ordinal, site.process.clock).map_err(unseen)?;
-    let order = Order { method, contents: there, ..order };
-    let failed = |why: Why| Failure::new(Kind::Other, format!("the backup failed: {why}"));
-    let told = pace(printer);
-    let named = || format!("{}-{}", site.target.name, site.process.clock.now().strftime("%Y%m%dT%H%M%SZ"));
+    let order = Order { method, ..ended(process, args.timeout, order(site, seen, choice.ordinal, &args.database)).await? };
+    let names: Vec<&str> = order.contents.databases.iter().map(|database| database.name.as_str()).collect();
+    printer.progress(&format!("backing up {} on {}, {}", listed(&names), order.pod.name, choice.role));
+    let previous =
+        seen.last_backup().filter(|last| last.method == method && args.database.is_empty()).and_then(|last| last.size_bytes);
+    let expected = previous.map_or(ExpectedSize::Uncompressed(order.contents.data_bytes()), ExpectedSize::About);
+    let failed = |why: Why| Failure::new(failed(&why).kind, format!("the backup failed: {why}"));
+    let mut make = async |to: To<'_>| Box::pin(order.make(to, printer.transfer(expected))).await.map_err(failed);
     match place {
-        Place::Local(file) => Ok((place.clone(), order.make(To::Local(file), told).await.map_err(failed)?)),
+        Place::Local(file) => ended(process, args.timeout, make(To::Local(file))).await,
         Place::Bucket { bucket, key } => {
-            let key = if key.is_empty() || key.ends_with('/') { format!("{key}{}", named()) } else { key.clone() };
-            let objects = objects.ok_or_else(|| failed(Why::NotAsked))?;
-            objects.free(&key).await.map_err(failed)?;
-            let backup = order.make(To::Bucket(objects, &key), told).await.map_err(failed)?;
-            Ok((Place::Bucket { bucket: bucket.clone(), key }, backup))
+            let objects = ObjectStore::new(bucket, &process.env)?;
+            let making = async {
+                objects.free(key).await.map_err(failed)?;
+                make(To::Bucket(&objects, key)).await
+            };
+            let made = ended(process, args.timeout, making).await;
+            objects.abandon().await;
+            made
         }
         Place::Claim(on) => {
-            let file = on.file.clone().unwrap_or_else(named);
             let beside = Beside { timeout: args.timeout, ..Beside::default() };
-            let backup = site
-                .beside(site.store(&on.claim, true), &beside, |pod| async {
-                    let store = Store::new(api, pod).map_err(failed)?;
-                    order.make(To::Claim(&store, &file), told).await.map_err(failed)
-                })
-                .await?;
-            Ok((Place::Claim(OnClaim { claim: on.claim.clone(), file: Some(file) }), backup))
+            let making = |pod| async move { make(To::Claim(&Store::new(api, pod).map_err(failed)?, file_of(on)?)).await };
+            site.beside(site.store(&on.claim, true), &beside, making).await
         }
-    }
-}
-
-/// Reports from time to time how many bytes have arrived.
-pub(in crate::commands) fn pace(printer: &mut Printer) -> impl FnMut(u64) {
-    let (started, mut last) = (Instant::now(), Instant::now());
-    move |size: u64| {
-        if last.elapsed() >= OFTEN {
-            last = Instant::now();
-            let pace = size / started.elapsed().as_secs().max(1);
-            printer.progress(&format!("{} so far, {}/s", Bytes(size), Bytes(pace)));
+        Place::Snapshot(name) => {
+            let claim =
+                seen.data_claim(choice.ordinal).map_err(|why| Failure::new(Kind::Refused, why).hint("use --method physical"))?;
+            let datadir = seen.folders(choice.ordinal).swap_remove(0).path;
+            let snapshot = NewSnapshot::new(api, name, args.snapshot_class.as_deref(), process.pace.check);
+            let making = async { snapshot.take(&order, &claim, &datadir, |text| printer.progress(text)).await.map_err(failed) };
+            let made = ended(process, args.timeout, Box::pin(making)).await;
+            snapshot.abandon().await;
+            made
         }
     }
 }

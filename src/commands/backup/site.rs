@@ -1,5 +1,7 @@
 //! A cluster that helper pods are made like.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::api::Api;
@@ -7,22 +9,28 @@ use crate::api::connect::connect;
 use crate::api::objects::{Scope, get_stateful_set, list_stateful_sets};
 use crate::api::secret::with_password;
 use crate::api::writes::{Denied, Resource, read};
+use crate::carry_out::backup::bucket::ObjectStore;
+use crate::carry_out::backup::store::Store;
+use crate::carry_out::backup::{described, snapshot};
 use crate::carry_out::helper::Helpers;
 use crate::carry_out::journal::record_backup;
 use crate::carry_out::prepare::whole_set;
 use crate::cli::Request;
 use crate::cli::backup::Beside;
 use crate::commands::operation;
-use crate::decide::helper::{Helper, Template};
+use crate::decide::helper::{DrillVolume, Helper, Template, claim_like, claim_size};
 use crate::failure::{Failure, Kind};
 use crate::model::backup::{Backup, LastBackup};
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::{Ordinal, Target};
 use crate::model::place::Place;
-use crate::model::quantity::Quantity;
+use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
+use crate::observe::{self, Depth};
 use crate::process::{Process, limited, until_interrupted};
+
+use super::near::file_of;
 
 /// A cluster, and what helper pods are made from.
 pub(in crate::commands) struct Site<'a> {
@@ -90,26 +98,56 @@ impl<'a> Site<'a> {
         self.template().store(&self.mark(), claim, writes)
     }
 
-    /// A helper in which a temporary server runs on a backup, which may be on the PVC `claim`.
-    pub(in crate::commands) async fn drill(&self, claim: Option<&str>, image: Option<&str>) -> Result<Helper, String> {
-        let template = self.volume();
-        // It may have been expanded since it was made from the template.
-        let name = template.and_then(|template| template["metadata"]["name"].as_str()).unwrap_or_default();
-        let name = format!("{name}-{}", Ordinal(self.set.start).pod(&self.set.name));
-        let now = read(&self.api, Resource::Claims, &self.target.namespace, &name).await.ok();
-        let volume = template.map(|template| now.as_ref().map_or(&template["spec"], |claim| &claim["spec"]));
-        self.template().drill(&self.mark(), volume, claim, image)
+    /// A helper in which a temporary server runs on a backup.
+    pub(super) async fn drill(&self, place: &Place, backup: &Backup, image: Option<&str>) -> Result<Helper, String> {
+        let snapshot = if let Place::Snapshot(name) = place { Some((name.as_str(), backup.dump.size_bytes)) } else { None };
+        let volume = match self.volume().await {
+            Some(spec) => DrillVolume::Ephemeral(claim_like(&spec, snapshot)),
+            None if snapshot.is_none() => DrillVolume::Node,
+            None => return Err(format!("{} has no PVC whose storage class could restore the snapshot", self.set.name)),
+        };
+        self.template().drill(&self.mark(), &volume, if let Place::Claim(on) = place { Some(&on.claim) } else { None }, image)
     }
 
-    /// The template of the largest PVC of a member: that of its data. `None`: it has none.
-    fn volume(&self) -> Option<&Value> {
-        let templates = self.whole["spec"]["volumeClaimTemplates"].as_array()?;
-        let size = |template: &&Value| {
-            template["spec"]["resources"]["requests"]["storage"]
-                .as_str()
-                .and_then(|size| Some(size.parse::<Quantity>().ok()?.bytes))
+    /// The spec of the largest PVC of a member: that of its data. It may have been expanded since it was made from its template.
+    async fn volume(&self) -> Option<Value> {
+        let templates = self.whole["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten();
+        let mut specs: Vec<Value> = templates.map(|template| template["spec"].clone()).collect();
+        let named = self.set.layout.named_claims.values().filter(|_| self.set.claim_templates.is_empty()).cloned();
+        for name in self.set.claims_of(Ordinal(self.set.start)).chain(named) {
+            let claim = read(&self.api, Resource::Claims, &self.target.namespace, &name).await;
+            specs.extend(claim.map(|mut claim| claim["spec"].take()));
+        }
+        // No class: its volume was created by hand, and no new one would be.
+        specs.into_iter().max_by_key(claim_size).filter(|spec| spec["storageClassName"] != "")
+    }
+
+    /// The description of a backup, without reading the backup itself.
+    pub(in crate::commands) async fn described(&self, place: &Place) -> Result<Backup, Failure> {
+        let found = match place {
+            Place::Local(file) => described(file).map_err(Why::Failed),
+            Place::Bucket { bucket, key } => ObjectStore::new(bucket, &self.process.env)?.backup(key).await,
+            Place::Snapshot(name) => snapshot::described(&self.api, name).await,
+            Place::Claim(on) => {
+                let file = file_of(on)?;
+                let reading = |pod| async { Ok(Store::new(&self.api, pod).map_err(|why| failed(&why))?.backup(file).await) };
+                Box::pin(self.beside(self.store(&on.claim, false), &Beside::default(), reading)).await?
+            }
         };
-        templates.iter().max_by_key(size)
+        found.map_err(|why| failed(&why))
+    }
+
+    /// The cluster as `status` sees it, with the record of its last backup.
+    pub(super) async fn seen(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
+        let depth = Depth { exec: true, pod_timeout, clock: self.process.clock };
+        Box::pin(observe::named(&self.api, &TargetName::Any(self.target.name.clone()), depth)).await
+    }
+
+    /// The same, with the beginnings of its binary logs.
+    pub(in crate::commands) async fn with_logs(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
+        let (mut seen, depth) = (self.seen(pod_timeout).await?, Depth { exec: true, pod_timeout, clock: self.process.clock });
+        Box::pin(observe::every_binary_log(&self.api, &mut seen, depth)).await;
+        Ok(seen)
     }
 
     /// Records a backup of this cluster for `status`.
@@ -121,6 +159,7 @@ impl<'a> Site<'a> {
             method: backup.method,
             as_of: backup.as_of(),
             size_bytes: Some(backup.dump.size_bytes),
+            description: Some(Box::new(backup.without_databases())),
         };
         record_backup(&self.api, &self.target, &self.set.uid, &last).await
     }

@@ -16,6 +16,7 @@ use crate::carry_out::prepare::{UnfinishedOperation, held_by, left, stands_still
 use crate::cli::Request;
 use crate::cli::operation::{Going, OperationVerb, TargetArgs};
 use crate::cli::write::DryRun;
+use crate::decide::operation::goal::Goal;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::journal::{Holder, Operation};
 use crate::decide::operation::upgrade::UpgradeRequest;
@@ -74,6 +75,10 @@ async fn resume(desk: &mut Desk<'_>, api: &Api, target: &Target, abort: bool) ->
     let told = OperationMessages::of_operation(target, &current, desk.flags.clone());
     if held.journal.set_uid != set["metadata"]["uid"].as_str().unwrap_or_default() {
         return Ok(told.of_another_set());
+    }
+    // Like `restore` itself: it may take hours, and clients wait for its end.
+    if matches!(current.goal, Goal::Restore | Goal::Replace) && desk.write.has_default_timeout() {
+        desk.deadline = None;
     }
     if current.holder.is_some() {
         desk.printer.brief(|out| told.watches(current.holder.as_ref(), pace.silence, out));

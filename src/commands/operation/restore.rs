@@ -1,28 +1,40 @@
-//! `restore`, from its arguments to a dump in a local file, which the operation loads.
+//! `restore`, from its arguments to the operation: one that loads a dump in a local file, or one that replaces the data directories.
 
 use std::path::{Path, PathBuf};
 
-use crate::carry_out::backup::bucket::Objects;
+use crate::carry_out::backup::bucket::ObjectStore;
 use crate::carry_out::backup::remove;
 use crate::carry_out::backup::store::Store;
 use crate::cli::Request;
 use crate::cli::backup::Beside;
 use crate::cli::operation::Restore;
+use crate::cli::operation::RestoreMethod;
 use crate::cli::write::DryRun;
-use crate::commands::backup::{Near, Part, Site, failed, fetch, file_of, free, last, pace, whole as whole_file};
+use crate::commands::backup::{Extraction, Near, Site, failed, fetch, file_of, free, last, whole as whole_file};
+use crate::decide::logs::window;
 use crate::decide::operation::intent::Intent;
+use crate::decide::operation::replace::ReplaceRequest;
+use crate::decide::operation::replace::files::RestorePoint;
 use crate::decide::operation::restore::{Replacement, obstacle};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::backup::{Backup, Method};
 use crate::model::place::{OnClaim, Place};
 use crate::observe::{self, Depth};
 use crate::output::Printer;
+use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
 use super::begin::whole;
 
 /// `restore`.
 pub fn restore(request: &Request, args: &Restore, process: &mut Process, printer: &mut Printer) -> Exit {
+    if args.method == RestoreMethod::Physical {
+        return match run_async(false, physical(request, args, process, printer)) {
+            // A copy from a bucket is deleted after the operation.
+            Ok((asked, _near)) => whole(&Intent::Replace(Box::new(asked)), request, &args.whole, process, printer),
+            Err(failure) => printer.fail(&failure),
+        };
+    }
     let (replacement, made) = match replacement(request, args, process, printer) {
         Ok(found) => found,
         Err(failure) => return printer.fail(&failure),
@@ -35,6 +47,47 @@ pub fn restore(request: &Request, args: &Restore, process: &mut Process, printer
     exit
 }
 
+async fn physical(
+    request: &Request,
+    args: &Restore,
+    process: &Process,
+    printer: &mut Printer,
+) -> Result<(ReplaceRequest, Option<Near>), Failure> {
+    if args.save_to.is_some() {
+        return Err(Failure::new(Kind::Usage, "--method physical keeps the old data on PVCs").hint("leave out --save-to"));
+    }
+    let site = Site::find(request, args.whole.target.as_ref(), None, process).await?;
+    let backup = site.described(&args.from).await?.without_databases();
+    if backup.method == Method::Logical {
+        return Err(Failure::new(Kind::Usage, format!("{} is a dump in SQL", args.from)).hint("leave out --method physical"));
+    }
+    if let Some(until) = args.to_time {
+        window(&site.with_logs(request.pod_timeout).await?, &backup, until)?;
+    }
+    let near = if args.whole.write.dry_run == DryRun::None { Some(Near::get(&args.from, process, printer).await?) } else { None };
+    let place = match near.as_ref().map_or(&args.from, |near| &near.place) {
+        Place::Local(file) => absolute(file)?,
+        place => place.to_string(),
+    };
+    let state_uuid =
+        process.session().parse().map_err(|problem| Failure::new(Kind::Other, format!("no state UUID: {problem}")))?;
+    Ok((
+        ReplaceRequest {
+            point: RestorePoint { place, backup, until: args.to_time },
+            from: args.from.to_string(),
+            members: args.replicas,
+            state_uuid,
+        },
+        near,
+    ))
+}
+
+/// Another command may resume the operation in another folder.
+fn absolute(path: &Path) -> Result<String, Failure> {
+    let path = std::path::absolute(path).map_err(|problem| Failure::new(Kind::Other, problem.to_string()))?;
+    path.to_str().map(str::to_owned).ok_or_else(|| Failure::new(Kind::Usage, format!("{} is not valid UTF-8", path.display())))
+}
+
 /// The backup as a local dump, and the file for what it replaces. Also returns the dump if it was made for this.
 fn replacement(
     request: &Request,
@@ -42,11 +95,15 @@ fn replacement(
     process: &Process,
     printer: &mut Printer,
 ) -> Result<(Replacement, Option<PathBuf>), Failure> {
+    if args.replicas.is_some() {
+        return Err(Failure::new(Kind::Usage, "--replicas requires --method physical"));
+    }
     let at = process.clock.now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let base = match &args.from {
         Place::Local(file) => file.clone(),
         Place::Claim(on) => PathBuf::from(on.file.clone().unwrap_or_else(|| on.claim.clone())),
         Place::Bucket { key, .. } => PathBuf::from(last(key)),
+        Place::Snapshot(name) => PathBuf::from(name),
     };
     let beside = |what: &str| {
         let mut name = base.clone().into_os_string();
@@ -59,35 +116,22 @@ fn replacement(
         |failure: Failure| Failure::new(Kind::Refused, failure.message).hint("choose another backup; nothing was changed");
     let local = match &args.from {
         Place::Local(file) => Some(whole_file(file).map_err(useless)?),
-        Place::Claim(_) | Place::Bucket { .. } => None,
+        Place::Claim(_) | Place::Bucket { .. } | Place::Snapshot(_) => None,
     };
     let (file, backup, made) = match local {
-        Some(backup) if backup.method == Method::Logical && args.to_time.is_none() => (base.clone(), backup, None),
-        local => {
+        Some(backup) if backup.is_loadable() && args.to_time.is_none() => (base.clone(), backup, None),
+        _ => {
             // Where there is room for what is replaced.
             let dump = save_to.with_file_name(beside("dump").file_name().unwrap_or_default());
-            let backup = dumped(request, args, local, &dump, process, printer)?;
+            let backup = dumped(request, args, &dump, process, printer)?;
             (dump.clone(), backup, Some(dump))
         }
     };
-    // Another command may resume this from elsewhere.
-    let text = |path: &Path| {
-        let path = std::path::absolute(path).map_err(|problem| Failure::new(Kind::Other, problem.to_string()))?;
-        let text = path.to_str().map(str::to_owned);
-        text.ok_or_else(|| Failure::new(Kind::Usage, format!("{} is not valid UTF-8", path.display())))
-    };
-    Ok((Replacement { backup, save_to: text(&save_to)?, file: text(&file)? }, made))
+    Ok((Replacement { backup, save_to: absolute(&save_to)?, file: absolute(&file)? }, made))
 }
 
 /// Makes the dump that is loaded. The cluster is not changed yet.
-fn dumped(
-    request: &Request,
-    args: &Restore,
-    local: Option<Backup>,
-    to: &Path,
-    process: &Process,
-    printer: &mut Printer,
-) -> Result<Backup, Failure> {
+fn dumped(request: &Request, args: &Restore, to: &Path, process: &Process, printer: &mut Printer) -> Result<Backup, Failure> {
     if args.whole.write.dry_run != DryRun::None {
         let failure = Failure::new(Kind::Usage, "a dry run would have to make a dump from this backup first".to_owned());
         return Err(failure.hint("make it with `backup extract`, and restore that file"));
@@ -99,7 +143,8 @@ fn dumped(
         let seen = observe::cluster(&site.api, &site.target, depth).await?;
         if let Err(refusal) = obstacle(&seen) {
             let why = format!("{}: {}", refusal.summary, refusal.because.join("; "));
-            return Err(Failure::new(Kind::Refused, why).hint("nothing was changed"));
+            return Err(Failure::new(Kind::Refused, why)
+                .hint("nothing was changed; `--method physical` also works while servers are down"));
         }
         let timeout = args.whole.write.timeout;
         let beside = Beside { timeout, ..Beside::default() };
@@ -109,20 +154,19 @@ fn dumped(
             return Ok(backup);
         }
         if let (Place::Bucket { bucket, key }, None) = (&args.from, args.to_time) {
-            let objects = Objects::new(bucket, &process.env)?;
-            if objects.backup(key).await.map_err(|why| failed(&why))?.method == Method::Logical {
-                return fetch(&objects, &args.from, key, to, process, printer).await;
+            let objects = ObjectStore::new(bucket, &process.env)?;
+            if objects.backup(key).await.map_err(|why| failed(&why))?.is_loadable() {
+                return fetch(&objects, &args.from, key, Some(to), process, printer).await;
             }
         }
-        let near = if local.is_none() { Some(Near::get(&args.from, process, printer).await?) } else { None };
-        let place = near.as_ref().map_or(&args.from, |near| &near.place);
-        let local = local.or_else(|| near.as_ref()?.backup.clone());
-        let part = Part { place, local, to, to_time: args.to_time, databases: &[] };
-        part.extract(&site, &beside, request.pod_timeout, printer).await
+        let near = Near::get(&args.from, process, printer).await?;
+        Extraction { near: &near, to, to_time: args.to_time, databases: &[] }
+            .run(&site, &beside, request.pod_timeout, printer)
+            .await
     })
 }
 
-/// A dump on a PVC is only copied. `None`: it is a physical backup.
+/// A dump on a PVC is only copied. `None`: it cannot be loaded as it is.
 async fn fetched(
     site: &Site<'_>,
     on: &OnClaim,
@@ -135,11 +179,15 @@ async fn fetched(
     site.beside(helper, beside, |pod| async {
         let store = Store::new(&site.api, pod).map_err(|why| failed(&why))?;
         let backup = store.backup(file).await.map_err(|why| failed(&why))?;
-        if backup.method == Method::Physical {
+        if !backup.is_loadable() {
             return Ok(None);
         }
         printer.progress(&format!("copying {on} to {}", to.display()));
-        store.fetch(file, to, pace(printer)).await.map(Some).map_err(|why| failed(&why))
+        store
+            .fetch(file, to, printer.transfer(ExpectedSize::About(backup.dump.size_bytes)))
+            .await
+            .map(Some)
+            .map_err(|why| failed(&why))
     })
     .await
 }

@@ -14,7 +14,9 @@ use super::undo::{reverted, reverting_ranges};
 #[must_use]
 pub fn undo(seen: &Snapshot, operation: &Operation) -> Decision {
     let Operation { goal, memo, task, begun, .. } = operation;
-    if !operation.can_abort() && reverting_ranges(memo, begun, Range::of(&seen.objects.stateful_set)).is_some() {
+    // Another client that has changed the range has taken over, but that does not bring replaced data back.
+    let is_ours = *goal == Goal::Replace || reverting_ranges(memo, begun, Range::of(&seen.objects.stateful_set)).is_some();
+    if !operation.can_abort() && is_ours {
         return Decision::Refuse(no_return(seen, operation));
     }
     match task.own() {
@@ -51,6 +53,7 @@ fn no_return(seen: &Snapshot, operation: &Operation) -> Refusal {
         Goal::Stop => "complete it, then start the cluster",
         Goal::Start | Goal::Recover | Goal::Bootstrap => "complete it, then stop the cluster",
         Goal::Suspend | Goal::Unsuspend => "run the opposite command",
+        Goal::Replace => "complete it, then restore the archive of the old data",
         Goal::Scale => "complete it, then scale back",
         Goal::Rebuild => "complete it, so that the member has complete data again",
         Goal::Upgrade => "complete it, because a newer server has opened data, or the former state is unknown",

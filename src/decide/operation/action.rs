@@ -10,6 +10,7 @@ use crate::model::kubernetes::{RoleLabel, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::operator::Steering;
 
+use super::replace::files::{FileAction, RestoreVolumes};
 use super::stopped::{BootstrapNode, Stopped};
 
 /// The ordinals of a StatefulSet, `[start, start + replicas)`.
@@ -226,6 +227,8 @@ pub enum Action {
     Save { ordinal: Ordinal, databases: Vec<String>, file: String },
     /// Drops the databases in `drops`, and loads the dump in a local file, which replaces `databases`.
     Load { ordinal: Ordinal, file: String, dump: Option<Dump>, databases: Vec<String>, drops: Vec<String> },
+    /// A part of a physical restore.
+    Files { volumes: Box<RestoreVolumes>, action: FileAction },
     /// Has mariadb-operator make another server the primary, without loss.
     MovePrimary { to: Ordinal },
     /// Has mariadb-operator run another number of replicas. `failed`: why the scale-out that this cancels has failed.
@@ -295,6 +298,10 @@ impl Action {
             | Self::Place { .. }
             | Self::Discard { .. }
             | Self::MovePrimary { .. } => HELPER,
+            Self::Files { action: FileAction::EnableEvents { .. }, .. } => {
+                Nature { checks: Checks::Two, kept: true, ..STATEMENT }
+            }
+            Self::Files { .. } => Nature { checks: Checks::Two, ..HELPER },
             Self::Form { .. } | Self::Reset { .. } => Nature { repeatable: true, ..HELPER },
             Self::Unflag { .. } | Self::MakeReadOnly { .. } | Self::Acknowledge { .. } | Self::Seal { read_only: true, .. } => {
                 STATEMENT

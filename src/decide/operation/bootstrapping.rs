@@ -35,17 +35,7 @@ fn bootstrap_pod(seen: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
 
 /// What to do once the bootstrap node is known, up to the last step. `None`: it was not started yet.
 pub(super) fn onward(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range) -> Option<Decision> {
-    Some(match progress(seen, memo, bootstrap_node, now)? {
-        Decision::Go(mut plan) => {
-            plan.steps.extend(afterwards(seen, memo));
-            Decision::Go(plan)
-        }
-        Decision::Done => {
-            let steps = afterwards(seen, memo);
-            if steps.is_empty() { Decision::Done } else { Decision::Go(Plan { steps, ..Plan::default() }) }
-        }
-        other => other,
-    })
+    Some(progress(seen, memo, bootstrap_node, now)?.then(afterwards(seen, memo)))
 }
 
 /// The same, until all members are back.
@@ -357,13 +347,16 @@ fn take_over(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
 pub(super) fn afterwards(seen: &Snapshot, memo: &Memo) -> Vec<Step> {
     let mut steps = Vec::new();
     if memo.deleted_claims && !seen.objects.stateful_set.deletes_claims_when_scaled {
-        let say = "set whenScaled to Delete again, as it was before";
-        steps.push(Step::new("restore whenScaled", say, Action::WhenScaled { delete: true }));
+        steps.push(restore_when_scaled());
     }
     if !memo.recorded {
         steps.push(Step::new("forget the stop", "remove the record of the stop", Action::Forget));
     }
     steps
+}
+
+pub(super) fn restore_when_scaled() -> Step {
+    Step::new("restore whenScaled", "set whenScaled to Delete again, as it was before", Action::WhenScaled { delete: true })
 }
 
 /// After a second cluster was stopped, the operation continues only when the user resumes it.

@@ -43,7 +43,21 @@ pub fn by_hand(seen: &Snapshot, journal: Option<&Journal>) -> ByHand {
     state.extend(operation.filter(is_other).and_then(|operation| operation.left_closed(seen)));
     let mut guide = Guide { seen, commands: Vec::new() };
     let stopped = journal.is_some_and(|journal| journal.valid_stop().is_some());
-    guide.range(operation, stopped);
+    match operation.map(|operation| (&operation.task, operation.memo.range.replicas.to_string())) {
+        Some((Task::Replacing(replacing), members)) if replacing.is_incomplete() => {
+            guide.plugin(&[
+                "restore",
+                &seen.target.name,
+                "--method",
+                "physical",
+                "--from",
+                &replacing.point.place,
+                "--replicas",
+                &members,
+            ]);
+        }
+        _ => guide.range(operation, stopped),
+    }
     if let Some(operation) = operation {
         guide.rest(operation);
     }
@@ -90,6 +104,10 @@ fn changed(seen: &Snapshot, operation: &Operation) -> Vec<String> {
         && restoring.is_incomplete()
     {
         lines.push(format!("databases {}: may be incomplete; before: as in {}", restoring.names(), restoring.save_to));
+    }
+    if let Task::Replacing(replacing) = &operation.task {
+        let partial = "data directories: may be partly replaced, so that no server must start on them";
+        lines.extend(replacing.is_incomplete().then(|| partial.to_owned()).into_iter().chain(replacing.remarks(seen)));
     }
     let text = |state: &Option<Grastate>| {
         state.as_ref().map_or_else(
@@ -163,7 +181,10 @@ impl Guide<'_> {
         let before = operation.map_or_else(|| known_range(set, seen), |operation| operation.memo.range);
         let is_galera = match Topology::of(seen) {
             Topology::Galera => true,
-            Topology::Unknown { .. } => operation.is_none_or(|operation| operation.goal.is_of_galera()),
+            Topology::Unknown { .. } => operation.is_none_or(|operation| match &operation.task {
+                Task::Replacing(replacing) => replacing.is_galera(),
+                _ => operation.goal.is_of_galera(),
+            }),
             _ => false,
         };
         let has_primary = Groups::of(seen).primaries().next().is_some();

@@ -35,6 +35,8 @@ pub enum Goal {
     Failover,
     /// The databases of a backup in place of those that there are.
     Restore,
+    /// The files of a backup in place of every data directory.
+    Replace,
 }
 
 /// What an operation does to the cluster.
@@ -42,7 +44,7 @@ pub enum Goal {
 pub enum Effect {
     /// Every member is stopped.
     Stops,
-    /// The cluster is bootstrapped.
+    /// The cluster is started while no server runs.
     Bootstraps,
     /// Pods are stopped or started while the others run.
     MovesPods,
@@ -71,7 +73,7 @@ impl Goal {
             Self::Restart => "restart",
             Self::Switchover => "switchover",
             Self::Failover => "failover",
-            Self::Restore => "restore",
+            Self::Restore | Self::Replace => "restore",
         }
     }
 
@@ -79,7 +81,7 @@ impl Goal {
     pub const fn effect(self) -> Effect {
         match self {
             Self::Stop => Effect::Stops,
-            Self::Start | Self::Recover | Self::Bootstrap => Effect::Bootstraps,
+            Self::Start | Self::Recover | Self::Bootstrap | Self::Replace => Effect::Bootstraps,
             Self::Rebuild | Self::Scale | Self::Upgrade | Self::Restart => Effect::MovesPods,
             Self::Suspend | Self::Unsuspend => Effect::Steers,
             Self::Switchover | Self::Failover => Effect::MovesPrimary,

@@ -9,6 +9,7 @@ use super::custody::Custody;
 use super::goal::Goal;
 use super::journal::Operation;
 use super::preflight::{self, PreflightRequest};
+use super::replace::{ReplaceRequest, Replacing};
 use super::stopped::Stopped;
 use super::switchover::{Promotion, failover};
 use super::task::Task;
@@ -30,6 +31,7 @@ pub enum Intent {
     Switchover(Promotion),
     Failover(failover::FailoverRequest),
     Restore(Box<restore::Replacement>),
+    Replace(Box<ReplaceRequest>),
 }
 
 impl Intent {
@@ -49,6 +51,7 @@ impl Intent {
             Self::Switchover(_) => Goal::Switchover,
             Self::Failover(_) => Goal::Failover,
             Self::Restore(_) => Goal::Restore,
+            Self::Replace(_) => Goal::Replace,
         }
     }
 
@@ -60,7 +63,7 @@ impl Intent {
             Self::Rebuild(asked) => Some(asked.ordinal),
             Self::Restart(only) => *only,
             Self::Stop | Self::Start | Self::Scale(_) | Self::Suspend | Self::Unsuspend | Self::Upgrade(_) => None,
-            Self::Switchover(_) | Self::Failover(_) | Self::Restore(_) => None,
+            Self::Switchover(_) | Self::Failover(_) | Self::Restore(_) | Self::Replace(_) => None,
         }
     }
 
@@ -85,6 +88,7 @@ impl Intent {
             Self::Switchover(asked) => asked.flags(),
             Self::Failover(asked) => asked.flags(),
             Self::Restore(asked) => asked.flags(),
+            Self::Replace(asked) => asked.flags(),
         };
         format!("{} {subject}{flags}", self.goal().verb())
     }
@@ -107,7 +111,11 @@ impl Intent {
     /// A required fact is not known.
     pub fn begin(&self, seen: &Snapshot, custody: &Custody, stopped: Option<&Stopped>) -> Result<Beginning<Task>, Why> {
         let goal = self.goal();
-        let zero = if let Self::Recover(asked) = self { asked.members } else { None };
+        let zero = match self {
+            Self::Recover(asked) => asked.members,
+            Self::Replace(asked) => asked.members,
+            _ => None,
+        };
         let words = self.words(&seen.target.name);
         let moves_clients = match self {
             Self::Switchover(asked) => !asked.external,
@@ -152,6 +160,7 @@ impl Intent {
             Self::Restart(only) => restart::begin(*only, seen)?.map(Task::Restart),
             Self::Switchover(asked) => switchover::begin(asked, seen)?.map(|moves| Task::Switchover(Box::new(moves))),
             Self::Failover(asked) => failover::begin(asked, seen)?.map(|moves| Task::Switchover(Box::new(moves))),
+            Self::Replace(asked) => Replacing::begin(asked, seen, stopped)?.map(|own| Task::Replacing(Box::new(own))),
             Self::Restore(asked) => restore::begin(asked, seen).map(|restoring| Task::Restoring(Box::new(restoring))),
         })
     }

@@ -47,6 +47,7 @@ pub mod procedure;
 pub mod rebuild;
 mod recover;
 mod recoverable;
+pub mod replace;
 pub mod restart;
 pub mod restore;
 pub mod scale;

@@ -9,6 +9,7 @@ use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::galera::NO_PRIMARY_SEEN;
 
 use super::action::{Action, Range};
+use super::replace::files::FileAction;
 
 /// What a decider returns.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,6 +23,20 @@ pub enum Decision {
     },
     Go(Plan),
     Refuse(Refusal),
+}
+
+impl Decision {
+    /// The same, with these steps at its end.
+    #[must_use]
+    pub fn then(self, steps: impl IntoIterator<Item = Step>) -> Self {
+        let mut plan = match self {
+            Self::Go(plan) => plan,
+            Self::Done => Plan::default(),
+            Self::Wait { .. } | Self::Refuse(_) => return self,
+        };
+        plan.steps.extend(steps);
+        if plan.steps.is_empty() { Self::Done } else { Self::Go(plan) }
+    }
 }
 
 /// All remaining steps, as far as they can be foreseen.
@@ -53,7 +68,11 @@ impl Plan {
     /// Whether it loses transactions, or replaces databases.
     #[must_use]
     pub fn discards_data(&self) -> bool {
-        !self.losses.is_empty() || self.steps.iter().any(|step| matches!(step.act, Action::Load { .. }))
+        !self.losses.is_empty()
+            || self
+                .steps
+                .iter()
+                .any(|step| matches!(step.act, Action::Load { .. } | Action::Files { action: FileAction::Replace { .. }, .. }))
     }
 
     /// Whether each step that needs a confirmation was confirmed: the same steps in the same order, perhaps fewer, and no new loss.

@@ -202,7 +202,7 @@ fn shape(request: &PreflightRequest, seen: &Snapshot) -> Option<Refusal> {
     }
     // A replica can prevent mariadb-operator from finishing a rollout. It has to be rebuilt then, and gets the newest revision.
     let held_up = goal == Goal::Rebuild && view(seen).is_some_and(|view| view.spec.mode == ClusterMode::Replication);
-    let ends_itself = goal.elects() && set.update_strategy == ALL_GET_IT;
+    let ends_itself = (goal.elects() || goal == Goal::Replace) && set.update_strategy == ALL_GET_IT;
     if goal != Goal::Upgrade && rolling_out(seen) && !ends_itself && !held_up {
         return Some(unfinished(request, seen));
     }

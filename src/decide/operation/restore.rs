@@ -129,7 +129,10 @@ pub fn obstacle(seen: &Snapshot) -> Result<Ordinal, Refusal> {
 fn restoring(asked: &Replacement, seen: &Snapshot) -> Result<Restoring, Refusal> {
     let (into, name) = (obstacle(seen)?, &seen.target.name);
     let backup = &asked.backup;
-    let (made, now) = (backup.server_version.parse::<Version>().ok(), server(seen, into).map(|server| &server.version));
+    let (made, now) = (
+        backup.origin.as_ref().and_then(|origin| origin.server_version.parse::<Version>().ok()),
+        server(seen, into).map(|server| &server.version),
+    );
     if let (Some(made), Some(now)) = (made, now)
         && made.is_of_later_series(now)
     {
@@ -143,7 +146,7 @@ fn restoring(asked: &Replacement, seen: &Snapshot) -> Result<Restoring, Refusal>
     Ok(Restoring {
         file: asked.file.clone(),
         dump: backup.dump.clone(),
-        source: format!("{}/{}", backup.namespace, backup.name),
+        source: backup.cluster(),
         of: backup.as_of().to_string(),
         databases: backup.contents.databases.iter().map(|database| database.name.clone()).collect(),
         save_to: asked.save_to.clone(),
@@ -166,7 +169,7 @@ fn unfit(seen: &Snapshot, into: Ordinal, backup: &Backup) -> Option<String> {
              be lost"
         ));
     }
-    let bytes: u64 = backup.contents.databases.iter().map(|database| database.data_bytes.unwrap_or_default()).sum();
+    let bytes = backup.contents.data_bytes();
     seen.expected().find_map(|(ordinal, member)| {
         let space = &member.files.known().ok()?.space;
         let has = space.used + space.available;
@@ -361,29 +364,15 @@ mod tests {
     use super::*;
     use crate::decide::operation::intent::Intent;
     use crate::decide::operation::testing::{self, New};
-    use crate::model::backup::{Compression, Contents, Database, Method};
+    use crate::model::backup::{Database, Method};
     use crate::model::disk::Space;
     use crate::model::fact::Fact;
-    use crate::model::testing::{healthy_galera, healthy_replication, noon, server_of, silence};
+    use crate::model::testing::{backup, healthy_galera, healthy_replication, server_of, silence};
 
     fn asked(version: &str) -> Intent {
-        let backup = Backup {
-            format: 1,
-            method: Method::Logical,
-            namespace: "shop".to_owned(),
-            name: "db".to_owned(),
-            pod: "db-1".to_owned(),
-            server_version: version.to_owned(),
-            began: noon(),
-            ended: noon(),
-            gtid: None,
-            contents: Contents {
-                databases: vec![Database { name: "shop".to_owned(), tables: 3, data_bytes: Some(1 << 20) }],
-                ..Contents::default()
-            },
-            dump: Dump { compression: Compression::Gzip, size_bytes: 7, sha256: "ab".to_owned() },
-            left_out: Vec::new(),
-        };
+        let mut backup = Backup { method: Method::Logical, ..backup() };
+        version.clone_into(&mut backup.origin.as_mut().unwrap().server_version);
+        backup.contents.databases = vec![Database { name: "shop".to_owned(), tables: 3, data_bytes: Some(1 << 20) }];
         let replacement = Replacement { file: "/b.sql.gz".to_owned(), backup, save_to: "/before.sql.gz".to_owned() };
         Intent::Restore(Box::new(replacement))
     }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::procedure::Procedure;
 use super::rebuild::Rebuild;
 use super::rebuild::replica::Renewed;
+use super::replace::Replacing;
 use super::restart::Restart;
 use super::restore::Restoring;
 use super::scale::{Operated, Scale};
@@ -31,10 +32,12 @@ pub enum Task {
     /// A switchover, or a failover.
     Switchover(Box<Switchover>),
     Restoring(Box<Restoring>),
+    Replacing(Box<Replacing>),
 }
 
 /// The variants of [`Task`] with data, as the journal names them.
-const KINDS: [&str; 8] = ["rebuild", "renewed", "upgrade", "restart", "scale", "operated", "switchover", "restoring"];
+const KINDS: [&str; 9] =
+    ["rebuild", "renewed", "upgrade", "restart", "scale", "operated", "switchover", "restoring", "replacing"];
 
 /// An operation as the journal keeps it: the task is a field of the memo, where every release looks for it.
 #[must_use]
@@ -73,6 +76,7 @@ impl Task {
             Self::Operated(own) => own,
             Self::Switchover(own) => own.as_ref(),
             Self::Restoring(own) => own.as_ref(),
+            Self::Replacing(own) => own.as_ref(),
         })
     }
 
@@ -88,6 +92,7 @@ impl Task {
             Self::Operated(own) => own,
             Self::Switchover(own) => own.as_mut(),
             Self::Restoring(own) => own.as_mut(),
+            Self::Replacing(own) => own.as_mut(),
         })
     }
 }

@@ -111,7 +111,7 @@ pub fn told(range: Range) -> String {
 }
 
 fn step(seen: &Snapshot, from: Range, to: Range) -> Step {
-    let say = if to.replicas > from.replicas {
+    let say = if to.replicas == from.replicas + 1 {
         format!("start {} again, and wait until it is Synced", seen.pod_name(Ordinal(to.start + to.replicas - 1)))
     } else {
         format!("set the StatefulSet back to {}", told(to))

@@ -1,4 +1,4 @@
-//! `MDB803` and `MDB804`: why a backup is not restored.
+//! `MDB803` to `MDB805`: why a backup is not restored.
 
 rules! {
     NEWER_BACKUP = "MDB803", Error, "The backup was made by a newer server",
@@ -10,5 +10,14 @@ Upgrade the cluster first, or restore into one that runs at least the series of 
     "A restore loads the dump into the primary, or into a Synced Galera member, and the other servers receive it from there. Until it is done, \
 no client may write: otherwise writes would be lost, or break the restore. So every server must respond, to be made read-only.
 
-Repair the cluster first: `kubectl mariadb status` shows how. If that is not possible, create a new cluster and restore into it.";
+Repair the cluster first: `kubectl mariadb status` shows how. `--method physical` restores a physical backup or a snapshot \
+also while servers are down. For a dump, create a new cluster and restore into it.";
+
+    NOT_REPLACEABLE = "MDB805", Error, "The files of the cluster cannot be replaced by those of the backup",
+    "`restore --method physical` requires a backup of the same release series with the same `lower_case_table_names`. Each server must have \
+a PVC on a Ready node, with all of its files and binary logs in the data directory. No Galera member and no primary may be outside of the \
+StatefulSet, and no replica may be delayed or have several sources. `--to-time` requires a running server with all binary logs since the \
+backup.
+
+`--method logical` loads the backup as SQL into a running cluster, wherever its files are.";
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Condition;
 use crate::model::fact::Fact;
+use crate::model::schedule::is_overdue;
 
 /// One backup object of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +19,9 @@ pub struct OperatorBackup {
     pub schedule: Option<String>,
     /// `spec.schedule.suspend`: a template, or switched off.
     pub suspended: bool,
+    /// Where its files are, as `backup list` accepts it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<String>,
     /// Condition `Complete`. Up to 26.6 it is `True` also when the job has failed; only its reason shows that.
     pub complete: Option<Condition>,
     /// `status.lastScheduleTime` of a `PhysicalBackup`: begun, not done.
@@ -105,27 +109,17 @@ impl OperatorBackup {
 }
 
 impl OperatorBackup {
-    /// An upper bound of the time between two runs, in hours; `None`: it has no schedule, or one that is not understood.
+    /// Whether it is scheduled, and has had no success for more than two intervals. A failure is reported as such.
     #[must_use]
-    pub fn interval_hours(&self) -> Option<i64> {
-        let schedule = self.schedule.as_deref()?.trim();
-        match schedule {
-            "@hourly" => return Some(1),
-            "@daily" | "@midnight" => return Some(24),
-            "@weekly" => return Some(7 * 24),
-            "@monthly" => return Some(31 * 24),
-            _ => {}
-        }
-        let fields: Vec<&str> = schedule.split_whitespace().collect();
-        let [_, hour, day, month, weekday] = fields[..] else { return None };
-        // A list or a step runs more often, which only makes the bound looser.
-        Some(match (hour, day, month, weekday) {
-            (_, _, month, _) if month != "*" => 366 * 24,
-            (_, day, _, _) if day != "*" => 31 * 24,
-            (_, _, _, weekday) if weekday != "*" => 7 * 24,
-            (hour, _, _, _) if hour != "*" => 24,
-            _ => 1,
-        })
+    pub fn is_late(&self, now: Timestamp) -> bool {
+        let is_idle = self.runs.known().is_ok() && !self.is_running() && self.last_failure().is_none();
+        let since = self.last_success().or(self.created);
+        is_idle && self.schedule.as_deref().zip(since).is_some_and(|(cron, since)| is_overdue(cron, since, now))
+    }
+
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        self.jobs().iter().any(|run| run.end == RunEnd::Running)
     }
 
     fn jobs(&self) -> &[BackupRun] {
@@ -152,28 +146,6 @@ impl Condition {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_schedule_gives_the_longest_time_between_two_runs() {
-        for (schedule, hours) in [
-            ("*/10 * * * *", Some(1)),
-            ("0 3 * * *", Some(24)),
-            ("0 */6 * * *", Some(24)),
-            ("30 2 * * 0", Some(7 * 24)),
-            ("0 3 1 * *", Some(31 * 24)),
-            ("0 3 1 1 *", Some(366 * 24)),
-            ("@daily", Some(24)),
-            ("@every 5m", None),
-            ("", None),
-        ] {
-            assert_eq!(
-                OperatorBackup { schedule: Some(schedule.to_owned()), ..backup(None, vec![]) }.interval_hours(),
-                hours,
-                "{schedule}"
-            );
-        }
-        assert_eq!(OperatorBackup { schedule: None, ..backup(None, vec![]) }.interval_hours(), None);
-    }
-
     fn at(hour: i8) -> Option<Timestamp> {
         Some(format!("2026-11-20T{hour:02}:00:00Z").parse().unwrap())
     }
@@ -197,6 +169,7 @@ mod tests {
             created: at(0),
             schedule: Some("0 3 * * *".into()),
             suspended: false,
+            storage: None,
             complete,
             last_scheduled: None,
             runs: Fact::Known(runs),

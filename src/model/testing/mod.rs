@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use super::backup as backups;
 use super::disk::{Disk, ServerProcess, Space, StateFile};
 use super::fact::{Fact, Obstacle, Why};
 use super::grastate::Grastate;
@@ -385,5 +386,16 @@ pub(crate) fn disk(galera: Option<&Galera>) -> Disk {
         logged: BTreeMap::new(),
         logs_in_innodb: false,
         follows: false,
+    }
+}
+
+/// A physical backup of db-1.
+pub(crate) fn backup() -> backups::Backup {
+    let [namespace, name, pod, server_version] = ["shop", "db", "db-1", "10.11.6"].map(str::to_owned);
+    let dump = backups::Dump { compression: Some(backups::Compression::Gzip), size_bytes: 7, sha256: Some("ab".to_owned()) };
+    backups::Backup {
+        origin: Some(backups::Origin { namespace, name, pod, server_version }),
+        gtid: Some("0-100-7".to_owned()),
+        ..backups::Backup::new(backups::Method::Physical, noon(), dump)
     }
 }

@@ -151,7 +151,7 @@ pub struct LastBackupStatus {
 
 impl From<LastBackup> for LastBackupStatus {
     fn from(backup: LastBackup) -> Self {
-        let LastBackup { place, on, method, as_of, size_bytes } = backup;
+        let LastBackup { place, on, method, as_of, size_bytes, .. } = backup;
         Self { place, on, method: method.name(), as_of, size_bytes }
     }
 }

@@ -4,6 +4,8 @@
 //! file system of the requested size, so that it can really be full. One of xfs can grow, where its class allows it.
 //! `kubectl` watches and writes; an event that fails comes again with the next list, every minute.
 
+mod snapshots;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -68,6 +70,8 @@ struct ClaimSpec {
     #[serde(default)]
     access_modes: Vec<String>,
     resources: Resources,
+    #[serde(default)]
+    data_source: serde_json::Value,
 }
 
 #[derive(Deserialize)]
@@ -108,6 +112,7 @@ struct VolumeStatus {
 pub fn run(bed: &Bed) {
     std::thread::scope(|scope| {
         scope.spawn(|| watch(bed, "persistentvolumes", released));
+        scope.spawn(|| watch(bed, "volumesnapshots", snapshots::requested));
         watch(bed, "persistentvolumeclaims", claimed);
     });
 }
@@ -165,7 +170,11 @@ fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
     let size = claim.spec.resources.requests.get("storage");
     let size = size.context("The claim asks for no size.")?;
     let volume = format!("pvc-{uid}");
+    let is_new = !folder(bed, node, &volume)?.exists();
     make(bed, node, &volume, kind, size).with_context(|| format!("The volume of {namespace}/{name} cannot be made on {node}"))?;
+    if let Some(snapshot) = claim.spec.data_source["name"].as_str().filter(|_| is_new) {
+        snapshots::restore(bed, namespace, snapshot, node, &volume)?;
+    }
     let object = serde_json::json!({
         "apiVersion": "v1",
         "kind": "PersistentVolume",

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::super::server::{Answer, Request};
-use super::{Cluster, Shared, World, objects, volumes, watches};
+use super::{Cluster, Shared, World, objects, restoring, volumes, watches};
 
 impl World {
     fn collect(&self, scope: Option<&str>, objects: impl Fn(&Cluster) -> Vec<Value>) -> Vec<Value> {
@@ -48,6 +48,8 @@ impl World {
                 let here = |secret: &&Value| scope.is_none_or(|namespace| secret["metadata"]["namespace"] == namespace);
                 self.secrets.iter().filter(here).cloned().collect()
             }
+            "cronjobs" => self.backups.cron_jobs.clone(),
+            "volumesnapshots" => self.backups.snapshots.values().cloned().collect(),
             "configmaps" => self.config_maps.objects(scope),
             "horizontalpodautoscalers" => self.horizontal.clone(),
             "verticalpodautoscalers" if !self.vertical.is_empty() => self.vertical.clone(),
@@ -78,7 +80,9 @@ impl Shared {
         if let Some(refusal) = asked.refusal(&world) {
             return refusal;
         }
-        if let Some(answer) = volumes::answer(&mut world, &asked, request) {
+        if let Some(answer) =
+            restoring::answer(&mut world, &asked, request).or_else(|| volumes::answer(&mut world, &asked, request))
+        {
             return answer;
         }
         if let Some(answer) = self.operations(&mut world, &asked, request) {

@@ -1,6 +1,6 @@
 //! A volume with backups, and temporary servers on them, in helper pods.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -22,6 +22,16 @@ pub struct Backups {
     pub drill: Option<String>,
     /// The binary logs that were applied to it: from where, and up to when.
     pub replayed: Option<(String, String)>,
+    /// The PVCs of physical restores.
+    pub claims: BTreeMap<String, Value>,
+    /// What was archived, by ordinal and file.
+    pub archives: BTreeMap<(u32, String), String>,
+    /// The ordinals whose data was replaced.
+    pub replaced: BTreeSet<u32>,
+    pub snapshots: BTreeMap<String, Value>,
+    /// The storage fails with this message.
+    pub snapshot_error: Option<&'static str>,
+    pub cron_jobs: Vec<Value>,
 }
 
 pub fn sum(text: &str) -> String {
@@ -35,7 +45,7 @@ fn setting(script: &[String], name: &str) -> String {
 
 impl Shared {
     /// A script in a pod that mounts backups, or runs a temporary server.
-    pub(super) async fn stand(self, mut exec: Exec, set: String) {
+    pub(super) async fn stand(self, mut exec: Exec, set: String, job: String) {
         let mut script = Vec::new();
         while let Some(line) = exec.line().await {
             if line == "--go" {
@@ -46,6 +56,7 @@ impl Shared {
         let file = setting(&script, "file");
         let said = match script.last().map(String::as_str).unwrap_or_default() {
             "take" => self.take_backup(&file).await,
+            "keep" if job.ends_with("-store") => Ok(String::new()),
             "keep" => {
                 let size: usize = setting(&script, "size").parse().unwrap();
                 let mut text = Vec::new();
@@ -56,6 +67,16 @@ impl Shared {
                 let mut world = self.lock();
                 let part = world.backups.files.remove(&format!("{file}.part")).expect("a part");
                 world.backups.files.insert(file, (part.0, Some(text)));
+                Ok(String::new())
+            }
+            "try_volumes" | "finish" | "give_files" => Ok(String::new()),
+            "archive" => Ok(self.lock().archive(&set, &job, &file)),
+            "replace" => {
+                self.lock().replace(&set, &job, &file, &script.join("\n"));
+                Ok(String::new())
+            }
+            "start_snapshot" => {
+                self.lock().backups.drill = Some("all rows".to_owned());
                 Ok(String::new())
             }
             "discard" => {
@@ -81,13 +102,15 @@ impl Shared {
                 assert_eq!(exec.line().await.as_deref(), Some("received"), "the end could be lost");
                 return exec.exit(0).await;
             }
-            "start_copy" | "start_dump" => {
+            "prepare_copy" | "start_copy" | "start_dump" => {
                 let text = self.restored(&mut exec, &script).await;
                 let damaged = text.contains("damaged");
                 self.lock().backups.drill = Some(text);
                 if damaged { Err("no server starts on the backup: [ERROR] InnoDB: corrupted page") } else { Ok(String::new()) }
             }
-            "check" => Ok("kubectl-mariadb: tables 34\n".to_owned()),
+            "check" => {
+                Ok("kubectl-mariadb: tables 34\nkubectl-mariadb: rows 1200\nkubectl-mariadb: position 0-100-7\n".to_owned())
+            }
             "load" => {
                 assert!(setting(&script, "listen").starts_with("TCP4-LISTEN:4444,reuseaddr,range="), "any client could connect");
                 let text = self.taken().await;

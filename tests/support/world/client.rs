@@ -168,9 +168,15 @@ impl Session {
             exec.stdout(xml(&columns, &[row])).await;
             return true;
         }
-        if ["SET SESSION ", "SHOW OPEN TABLES", "BACKUP STAGE", "SHOW GLOBAL VARIABLES LIKE 'wsrep_on'"]
-            .iter()
-            .any(|start| text.starts_with(start))
+        if [
+            "SET SESSION ",
+            "SHOW OPEN TABLES",
+            "BACKUP STAGE",
+            "FLUSH NO_WRITE_TO_BINLOG ENGINE",
+            "SHOW GLOBAL VARIABLES LIKE 'wsrep_on'",
+        ]
+        .iter()
+        .any(|start| text.starts_with(start))
         {
             return true;
         }
@@ -181,6 +187,11 @@ impl Session {
         if text.starts_with("SELECT s.SCHEMA_NAME") {
             let row = |name: &str, tables: &str| [name, tables, "16384"].map(|value| Some(value.to_owned())).to_vec();
             exec.stdout(xml(&["SCHEMA_NAME", "tables", "bytes"], &[row("mysql", "31"), row("shop", "3")])).await;
+            return true;
+        }
+        if text.starts_with("SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos") {
+            let row = [Some("1767326400"), Some("0-100-7"), Some("0-100-7"), None].map(|value| value.map(str::to_owned));
+            exec.stdout(xml(&["now", "current", "logged", "seqno"], &[row.to_vec()])).await;
             return true;
         }
         if text == "SELECT @@lower_case_table_names" {

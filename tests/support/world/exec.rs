@@ -52,6 +52,11 @@ impl Shared {
                 return if state == ExecState::Breaks { exec.reset() } else { exec.close().await };
             }
         }
+        if let Some(call) = script.last().filter(|line| *line == "accounts" || line.starts_with("sync -f")) {
+            self.lock().backups.sent = (call == "accounts").then(String::new);
+            exec.stdout("kubectl-mariadb: done\n").await;
+            return exec.exit(0).await;
+        }
         if script.last().is_some_and(|line| line == "replay") {
             return self.replay(exec, script).await;
         }

@@ -464,6 +464,13 @@ impl Galera {
         node.grastate = Grastate { history, seqno: said("seqno:").parse().ok(), safe };
     }
 
+    /// Other files replace those of a member.
+    pub fn replace(&mut self, ordinal: u32, grastate: &str) {
+        self.put_grastate(ordinal, grastate);
+        let node = self.node(ordinal);
+        (node.history, node.gvwstate, node.marked) = (node.grastate.history, false, node.grastate.history.is_nil());
+    }
+
     pub fn gvwstate(&self, ordinal: u32) -> Option<String> {
         let node = &self.members[&ordinal];
         let (view, number) = (node.table.values().next()?.0, node.view.conf_id);

@@ -165,7 +165,8 @@ impl Shared {
                 let set = job["metadata"]["labels"]["kubectl-mariadb/set"].as_str().unwrap().to_owned();
                 let shared = self.clone();
                 if is_about_backups(job) {
-                    return Some(Answer::exec(move |exec| shared.stand(exec, set)));
+                    let name = job["metadata"]["name"].as_str().unwrap().to_owned();
+                    return Some(Answer::exec(move |exec| shared.stand(exec, set, name)));
                 }
                 let ordinal = ordinal(job);
                 if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "seed" {

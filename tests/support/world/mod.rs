@@ -25,6 +25,7 @@ pub mod helpers;
 mod objects;
 mod operator;
 pub mod replication;
+mod restoring;
 pub mod rolling;
 mod sample;
 pub mod scaling;

@@ -5,7 +5,7 @@ use crate::decide::rules::backup as rule;
 use crate::decide::verdict::kubernetes::before;
 use crate::decide::verdict::scene::Scene;
 use crate::model::manager::Operator;
-use crate::model::operator::{OperatorBackup, RunEnd};
+use crate::model::operator::OperatorBackup;
 
 use super::object;
 
@@ -68,12 +68,7 @@ fn waits(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
 
 /// Scheduled, and without a success for more than two intervals.
 fn late(scene: &Scene, operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
-    let runs = backup.runs.known().ok()?;
-    let interval = backup.interval_hours()?;
-    let since = backup.last_success().or(backup.created)?;
-    let hours = scene.seen.taken.duration_since(since).as_hours();
-    // A failure has its own finding.
-    if hours <= 2 * interval || backup.last_failure().is_some() || runs.iter().any(|run| run.end == RunEnd::Running) {
+    if !backup.is_late(scene.seen.taken) {
         return None;
     }
     let finding = Finding::new(&rule::LATE, format!("{} is late; its last success: {}", name(backup), last(scene, backup)))

@@ -186,10 +186,13 @@ impl OperationMessages<'_> {
                 self.end("done", Exit::Ok, format!("{whom} was restarted, and all members are healthy."))
             }
             (Goal::Switchover | Goal::Failover, _) => self.end("done", Exit::Ok, switched_over(seen, operation)),
-            (Goal::Restore, _) => {
+            (Goal::Restore | Goal::Replace, _) => {
                 let what = match operation.map(|operation| &operation.task) {
                     Some(Task::Restoring(restoring)) => {
                         format!("{name} has {} as of {} again.", restoring.names(), restoring.of)
+                    }
+                    Some(Task::Replacing(replacing)) => {
+                        format!("{name} is running with the data of {}.", replacing.point.as_of())
                     }
                     _ => format!("The backup is loaded into {name}."),
                 };

@@ -114,6 +114,18 @@ pub fn coredns(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
     Ok(place.join("coredns"))
 }
 
+/// The object store MinIO, in whichever version conda-forge has.
+///
+/// # Errors
+/// If there is no `micromamba`, or conda-forge is out of reach.
+pub fn minio(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
+    let packages = ["minio-server".to_owned()];
+    let fetch = |place: &Path| {
+        progress.during("fetching MinIO", Some(USUAL_FETCH), |step| conda::install(&packages, &["minio"], place, step))
+    };
+    Ok(cache.get("minio", &digest(&packages), fetch)?.join("minio"))
+}
+
 /// The static program `krew`.
 ///
 /// # Errors

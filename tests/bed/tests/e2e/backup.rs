@@ -11,7 +11,7 @@ use bed::testing::reliability::Record;
 use bed::testing::run::wait_until;
 use bed::testing::shape::{DATABASE, Kind, Source};
 use bed::testing::writers::{Acknowledged, Target, Writers};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::operations::{done, kill_when, says, told};
 use crate::permissions::by_the_page;
@@ -74,10 +74,7 @@ fn cluster_has_gtids(stage: &Stage) -> Result<bool> {
 /// the last row of the writers and the loss of a table.
 pub fn to_a_second(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
-    cluster.apply(&[json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
-        "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "bed-dir", "resources": {"requests": {"storage": "1Gi"}}},
-    })])?;
+    create_claim(stage, "backups")?;
     let (log, local) = (stage.folder.join("to-a-second"), stage.folder.join("physical"));
     let local = local.to_str().context("a path")?;
     let target = if cluster.shape.kind == Kind::Replication { Target::Writable } else { Target::Any };
@@ -97,6 +94,7 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     let primary = if cluster.shape.kind == Kind::Replication { crate::switchover::primary(stage)? } else { 0 };
     cluster.sql(primary, &format!("DROP TABLE {DATABASE}.w0"))?;
 
+    ensure!(says(&run(&["backup", "verify", local, "--level", "prepare"])?, "no server was started"));
     for backup in ["pvc/backups/base", local] {
         let verified = run(&["backup", "verify", backup, "--level", "start"])?;
         ensure!(says(&verified, "without an error"), "{}", told(&verified));
@@ -146,16 +144,23 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
             json!({"schedule": {"cron": "0 3 1 1 *", "suspend": false},
             "args": ["--no-such-option"], "backoffLimit": 1, "restartPolicy": "Never"}),
         ),
+        object(
+            "PhysicalBackup",
+            "snap",
+            json!({"schedule": {"cron": "0 3 1 1 *", "suspend": true},
+            "storage": {"volumeSnapshot": {"volumeSnapshotClassName": "bed"}}}),
+        ),
         // A template.
         object("PhysicalBackup", "model", json!({"schedule": {"cron": "0 3 1 1 *", "suspend": true}})),
     ])?;
     wait_until("the operator has made their CronJobs", SOON, || {
         stage.cluster.kubectl(&["get", "cronjob", "yearly", "broken"]).map(drop)
     })?;
+    let written = writing(stage)?.0.stop()?.acknowledged;
     let (mut took, mut runs) = (Duration::ZERO, vec!["backup/yearly"]);
     // It copies replicas only.
     if stage.cluster.shape.kind == Kind::Replication {
-        runs.push("physicalbackup/model");
+        runs.extend(["physicalbackup/snap", "physicalbackup/model"]);
     }
     for run in runs {
         let began = Instant::now();
@@ -169,13 +174,36 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
     ensure!(missing.stderr.contains("there is no Backup none"), "{}", told(&missing));
     let status = done(stage, &["status", "db"], 0)?;
     ensure!(says(&status, "ago: backup/yearly") || says(&status, "ago: physicalbackup/model"), "{}", told(&status));
+    restore_those_of_the_operator(stage, &written)?;
     stage.cluster.kubectl(&["delete", "backups.k8s.mariadb.com,physicalbackups.k8s.mariadb.com", "--all"])?;
     stage.record(Record {
         fault: "none: mariadb-operator is asked for backups".to_owned(),
-        did: "waited for their end, and reported the one that failed".to_owned(),
+        did: "waited for their end, reported the one that failed, and restored the others".to_owned(),
         took: Some(took),
         acknowledged: None,
     })
+}
+
+/// From `backup show` to the files, as a user finds them.
+fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Result<()> {
+    let document = |args: &[&str], exit| {
+        Ok::<Value, anyhow::Error>(serde_json::from_str(&done(stage, &[args, &["-o", "json"]].concat(), exit)?.stdout)?)
+    };
+    let shown = document(&["backup", "show", "db"], 3)?;
+    let good: Vec<&Value> =
+        shown["schedules"].as_array().into_iter().flatten().filter(|schedule| schedule["state"] == "ok").collect();
+    ensure!(good.len() == if stage.cluster.shape.kind == Kind::Replication { 3 } else { 1 }, "{shown:#}");
+    for storage in good.iter().filter_map(|schedule| schedule["storage"].as_str()) {
+        let listed = document(&["backup", "list", storage], 0)?;
+        let mut names = listed["others"].as_array().into_iter().flatten().filter_map(|file| file["name"].as_str());
+        let name = names.find(|name| !name.ends_with(".txt")).with_context(|| format!("{listed:#}"))?;
+        let place = format!("{}/{name}", storage.trim_end_matches('/'));
+        stage.cluster.sql(crate::restore::writable(stage)?, &format!("DROP TABLE {DATABASE}.w0"))?;
+        let method = if name.contains(".xb") { "physical" } else { "logical" };
+        done(stage, &["restore", "db", "--from", &place, "--method", method, "--yes", PATIENT], 0)?;
+        oracle::check(&stage.cluster, written)?;
+    }
+    Ok(())
 }
 
 /// Backups whose volume is full, or whose plugin or server is killed: no partial backup counts.
@@ -185,11 +213,7 @@ pub fn cut(stage: &Stage) -> Result<()> {
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "cut"},
         "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "bed-ext4", "resources": {"requests": {"storage": "64Mi"}}},
     })])?;
-    // Not compressible, so that it takes some seconds.
-    cluster.sql(0, &format!("CREATE TABLE {DATABASE}.large (b BLOB) ENGINE=InnoDB"))?;
-    for _ in 0..4 {
-        cluster.sql(0, &format!("INSERT INTO {DATABASE}.large SELECT RANDOM_BYTES(1024) FROM {DATABASE}.seq_1_to_25000"))?;
-    }
+    add_large_table(stage)?;
     let full = done(stage, &["backup", "create", "db", "--from", "db-0", "--to", "pvc/cut/full"], 1)?;
     ensure!(full.stderr.contains("No space left on device"), "{}", told(&full));
 
@@ -244,6 +268,32 @@ pub fn killed(stage: &Stage) -> Result<()> {
         took: Some(began.elapsed()),
         acknowledged: Some(written.acknowledged.rows()),
     })
+}
+
+pub fn create_claim(stage: &Stage, name: &str) -> Result<()> {
+    stage.cluster.apply(&[json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name},
+        "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "bed-dir", "resources": {"requests": {"storage": "1Gi"}}},
+    })])
+}
+
+/// 100 MB that cannot be compressed, so that a backup takes some seconds.
+pub fn add_large_table(stage: &Stage) -> Result<()> {
+    stage.cluster.sql(0, &format!("CREATE OR REPLACE TABLE {DATABASE}.large (b BLOB) ENGINE=InnoDB"))?;
+    for _ in 0..4 {
+        stage
+            .cluster
+            .sql(0, &format!("INSERT INTO {DATABASE}.large SELECT RANDOM_BYTES(1024) FROM {DATABASE}.seq_1_to_25000"))?;
+    }
+    Ok(())
+}
+
+/// Writers that have written some rows, and these rows.
+pub fn writing(stage: &Stage) -> Result<(Writers, Acknowledged)> {
+    let (log, cluster) = (stage.folder.join("acknowledged"), &stage.cluster);
+    let target = if cluster.shape.kind == Kind::Replication { Target::Writable } else { Target::Any };
+    let writers = Writers::resting(cluster, &target, WRITERS, Duration::from_millis(20), &log)?;
+    Ok((writers, first_rows(&log)?))
 }
 
 /// Waits until the writers have written rows, and returns these rows.

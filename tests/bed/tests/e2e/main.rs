@@ -6,6 +6,7 @@
 
 mod apart;
 mod backup;
+mod backup_faults;
 mod catalogue;
 mod contents;
 mod contract;
@@ -22,6 +23,7 @@ mod promises;
 mod rebuild;
 mod recover;
 mod replica;
+mod restore;
 mod scale;
 mod sql;
 mod stage;
@@ -85,6 +87,10 @@ fn run() -> Result<ExitCode> {
     if catalogue.iter().any(|group| group.shape.source == Source::Operator) {
         // Before any trial, so that the build slows none down; and outside the bed's network, where the module proxy can be reached.
         bed::operator::install(&bed, &Progress::new())?;
+    }
+    if catalogue.iter().flat_map(|group| &group.scenarios).any(|scenario| scenario.name.contains("bucket")) {
+        // Without it only that trial fails, and says why.
+        let _ = bed::components::minio(&bed::cache::Cache::open()?, &Progress::new());
     }
     bed.enter_network().context("the tests need a running bed: `cargo bed up`")?;
     let Some(_alone) = Ledger::at(bed.layout().root()).claim()? else {

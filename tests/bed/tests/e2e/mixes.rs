@@ -8,13 +8,14 @@ use anyhow::{Context, Result, bail, ensure};
 use bed::testing::cluster::Cluster;
 use bed::testing::oracle;
 use bed::testing::run::Ended;
-use bed::testing::shape::mix::Program;
-use bed::testing::shape::{CLIENT_SERVICE, Kind, Mix, Shape, Source};
+use bed::testing::shape::mix::{Data, Program};
+use bed::testing::shape::{CLIENT_SERVICE, DATABASE, Kind, Mix, Shape, Source};
 use bed::testing::writers::{Acknowledged, Target, Writers};
 use serde_json::{Value, json};
 
-use crate::operations::{set, told};
+use crate::operations::{done, set, told};
 use crate::stage::{SOON, Stage};
+use crate::upgrade::PATIENT;
 
 /// A pod after the other, each killed at the end of its grace period, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(500);
@@ -49,6 +50,21 @@ pub fn keep_every_row(stage: &Stage) -> Result<()> {
         said.push(recovered(stage, mix)?);
     }
     stage.said(&format!("none: every operation on a set with habits ({mix})"), &said.join("; "))
+}
+
+/// A snapshot replaces the files of a set from which a table was dropped.
+pub fn restored(stage: &Stage) -> Result<()> {
+    let Source::Mix(mix) = stage.cluster.shape.source else { bail!("this shape has no habits") };
+    eprintln!("         {:?} of {}: {mix}", stage.cluster.shape.kind, stage.cluster.shape.members);
+    let (acknowledged, before) = (write(stage)?, form(stage)?);
+    let has_claims = !matches!(mix.data, Data::InPod | Data::OnNode);
+    done(stage, &["backup", "create", "db", "--to", "volumesnapshot/monday", PATIENT], if has_claims { 0 } else { 5 })?;
+    if has_claims {
+        stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
+        let ended = run(stage, &["restore", "db", "--method", "physical", "--from", "volumesnapshot/monday"])?;
+        ensure!(ended.code == Some(0), "{mix}: {}", told(&ended));
+    }
+    holds(stage, &before, &acknowledged)
 }
 
 /// Runs one operation on a healthy cluster with rows of its own. Returns the result.

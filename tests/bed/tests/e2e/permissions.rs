@@ -84,7 +84,7 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         | "galera recover NAME (everything down)"
         | "galera bootstrap POD (everything down)"
         // Replication: `new_replica_of_the_page`, `upgrade::primary_elsewhere`, `switchover::in_turn`, `failover::hung`,
-        // `replica::diverged`. All topologies: `backup::there_and_back`, `backup::to_a_second`.
+        // `replica::diverged`. All topologies: `backup::there_and_back`, `backup::to_a_second`, `restore::snapshot`.
         | "scale NAME --replicas N (a new replica)"
         | "switchover NAME"
         | "failover NAME (the primary hangs)"
@@ -94,6 +94,7 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         | "backup list pvc/NAME"
         | "backup errant POD"
         | "backup verify FILE --level start"
+| "backup create NAME --method snapshot" | "backup create NAME --method snapshot (that fails)" | "backup list volumesnapshot/" | "backup show NAME" | "restore NAME --method physical"
         | "restore NAME"
         | "upgrade NAME --image IMAGE (the primary moves first)" => return Ok(None),
         // The second row undoes the first.

@@ -33,6 +33,7 @@ fn backups(seen: &mut Snapshot) -> &mut Vec<OperatorBackup> {
 
 fn backup(reason: &str) -> OperatorBackup {
     OperatorBackup {
+        storage: None,
         kind: BackupKind::Physical,
         name: "db-pb-scaleout".to_owned(),
         uid: "b".to_owned(),

@@ -51,6 +51,7 @@ fn condition(name: &str, holds: bool, reason: &str, message: &str, age: i64) -> 
 fn nightly() -> OperatorBackup {
     let done = at(-9 * 3600);
     OperatorBackup {
+        storage: None,
         kind: BackupKind::Physical,
         name: "nightly".into(),
         uid: "1".into(),

@@ -39,6 +39,10 @@ pub fn catalogue(all: bool) -> Vec<Group> {
         groups.extend(faults(V11_8, V10_11));
         groups.extend(slow::groups(V11_8, V10_11));
         groups.extend((0..MIXES).map(|number| mix_group(number, if number % 2 == 0 { V11_8 } else { V10_11 })));
+        groups.extend((0..MIXES / 2).map(|number| {
+            let scenario = Scenario { name: format!("mixes::restored::{number}"), spoils: SPOILS, body: mixes::restored };
+            Group { scenarios: vec![scenario], ..mix_group(number, if number % 2 == 0 { V10_11 } else { V11_8 }) }
+        }));
         groups.extend(faults(V10_11, V11_8));
         groups.extend(slow::states(V11_8));
         forget_repeated(&mut groups);

@@ -16,7 +16,7 @@ use crate::recover;
 use crate::replica;
 use crate::scale;
 use crate::status::{galera, nodes, operator, outage};
-use crate::{backup, contents};
+use crate::{backup, backup_faults, contents, restore};
 use crate::{steering, switchover, switchover_habits, upgrade, verify, volumes};
 
 /// All but the states of [`states`]; each fault on `one` version, or on the `other`.
@@ -30,6 +30,7 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
     groups.extend(scales(one, other));
     groups.extend(volume_groups(one, other));
     groups.extend(backups(other));
+    groups.extend(restores(one, other));
     let documents = [(Kind::Galera, "documents::typed::galera"), (Kind::Replication, "documents::typed::replication")];
     groups.extend(documents.map(|(kind, name)| group(Shape::new(kind, one), &[(name, SPOILS, documents::typed)])));
     groups
@@ -217,6 +218,40 @@ fn backups(version: Version) -> Vec<Group> {
         .chain(compared.map(|shape| group(shape, &[("verify::differences", KEEPS, verify::differences)])))
         .chain([of(Shape::bitnami(version)), of(Shape::new(Kind::Single, version)), of(Shape::new(Kind::Galera, version))])
         .collect()
+}
+
+fn restores(one: Version, other: Version) -> Vec<Group> {
+    let files: (_, _, Body) = ("restore::there_and_back", KEEPS, restore::there_and_back);
+    let snapshot: (_, _, Body) = ("restore::snapshot", KEEPS, restore::snapshot);
+    let destroyed: (_, _, Body) = ("restore::destroyed", SPOILS, restore::destroyed);
+    let mut groups = vec![
+        group(
+            Shape::new(Kind::Galera, one),
+            &[("backup_faults::snapshot", KEEPS, backup_faults::snapshot), snapshot, files, destroyed],
+        ),
+        group(
+            Shape::new(Kind::Replication, other),
+            &[
+                ("restore::snapshot::replication", KEEPS, snapshot.2),
+                ("restore::there_and_back::replication", KEEPS, files.2),
+                ("restore::destroyed::replication", SPOILS, destroyed.2),
+            ],
+        ),
+        group(
+            Shape::new(Kind::Single, one),
+            &[
+                ("restore::dump_by_hand", KEEPS, restore::dump_by_hand),
+                ("restore::snapshot::single", KEEPS, snapshot.2),
+                ("backup_faults::bucket", SPOILS, backup_faults::bucket),
+            ],
+        ),
+        group(Shape::operator(Kind::Galera, other), &[snapshot, destroyed]),
+        group(Shape::operator(Kind::Replication, one), &[snapshot, files]),
+        group(Shape::bitnami(other), &[snapshot, destroyed]),
+    ];
+    let receiver = group(Shape::new(Kind::Single, other), &[("backup_faults::receiver", SPOILS, backup_faults::receiver)]);
+    groups.push(Group { alone: true, ..receiver });
+    groups
 }
 
 /// Repeated switchovers.

@@ -1,0 +1,21 @@
+# The files in a data directory. POSIX sh.
+
+# Prints the databases and the files of the storage engines in the current directory. Not logs, the replication source, the state of Galera,
+# or files of other programs, such as certificates.
+engine_files() {
+  for name in ./*; do
+    if [ -d "$name" ]; then
+      [ -z "$(find "$name/" -maxdepth 1 \( -name db.opt -o -name '*.frm' -o -name '*.ibd' -o -name 'MANIFEST-*' \) 2>/dev/null | head -n 1)" ] ||
+        echo "$name"
+    else
+      case $name in ./ibdata*|./ib_*|./undo[0-9]*|./aria_log*|./*_upgrade_info) echo "$name" ;; esac
+    fi
+  done
+}
+
+# Prints the binary logs and relay logs in the current directory.
+log_files() {
+  for index in ./*.index; do
+    for name in "${index%.index}".[0-9]* "${index%.index}.state" "$index"; do [ ! -e "$name" ] || echo "$name"; done
+  done
+}

@@ -1,0 +1,68 @@
+# Archives and replaces the data directory of a stopped server. POSIX sh, after common.sh and files.sh. Set by the caller: datadir, and
+# folder (the volume for the archive).
+
+# Tests what the other functions require. The server may still run.
+try_volumes() {
+  for name in tar socat sha256sum find; do find_tool "$name"; done
+  [ -w "$folder" ] || fail "the PVC for the archive cannot be written"
+  unreadable=$(find "$datadir/" -name lost+found -prune -o ! -type l ! -readable -print 2>/dev/null | head -n 1)
+  [ ! -e "$unreadable" ] || fail "$unreadable cannot be read"
+  [ -n "$(find "$datadir/" -maxdepth 3 -name grastate.dat -o -name 'master*.info' 2>/dev/null)" ] || echo "kubectl-mariadb: joins none"
+  echo "$done"
+}
+
+# Writes $file.part, without caches.
+archive() {
+  mkdir -p "$datadir" && cd "$datadir" || fail "$datadir cannot be read"
+  packer=gzip
+  command -v zstd >/dev/null 2>&1 && packer=zstd
+  umask 077
+  rm -f "$folder/$file" "$folder/$file.json"
+  beat
+  ended=$({ { tar -c -f - --exclude=./lost+found --exclude=./galera.cache --exclude=./ibtmp1 .; echo "read:$?" >&3; } |
+    { "$packer" -q -c -1; echo "packed:$?" >&3; } | { tee "$folder/$file.part"; echo "stored:$?" >&3; } | sha256sum >&3; } 3>&1)
+  rest
+  for step in read packed stored; do
+    case $ended in *$step:0*) ;; *) fail "the data directory could not be archived" ;; esac
+  done
+  for sum in $ended; do [ ${#sum} = 64 ] && break; done
+  echo "kubectl-mariadb: sha256 $sum"
+  echo "kubectl-mariadb: size $(stat -c %s "$folder/$file.part")"
+  echo "kubectl-mariadb: compression $packer"
+  find_tool mariadbd mysqld
+  "$tool" --no-defaults --version
+  echo "$done"
+}
+
+# Replaces the data by what arrives at the address $listen. $grastate: the new grastate.dat, or empty.
+replace() {
+  [ -s "$folder/$file" ] && [ -s "$folder/$file.json" ] || fail "the archive of the old data is missing"
+  cd "$datadir" || fail "$datadir cannot be read"
+  beat
+  ended=$({ { socat -u -b 262144 "$listen" STDOUT; echo "received:$?" >&3; } | { receive >&2; echo "stored:$?" >&3; }; } 3>&1)
+  case $ended in *stored:0*) ;; *) fail "the files of the backup were not stored" ;; esac
+  case $ended in *received:0*) ;; *) fail "the files of the backup did not arrive" ;; esac
+  # A replica keeps its source and its account, and begins with the first binary log.
+  for name in master.info master-*.info; do
+    [ ! -s "$name" ] || sed -i '2s/.*//; 3s/.*/4/' "$name" || fail "$name cannot be written"
+  done
+  if [ -n "$grastate" ]; then
+    printf '%s\n' "$grastate" >grastate.dat || fail "grastate.dat cannot be written"
+    [ "$(id -u)" != 0 ] || chown --reference=ibdata1 grastate.dat
+  fi
+  sync -f . || fail "$datadir cannot be written"
+  rest
+  echo "$done"
+}
+
+# Nothing is deleted before the sender has connected.
+receive() {
+  IFS= read -r probe || return
+  # An empty one marks the data as incomplete.
+  if [ -n "$grastate" ]; then true >grastate.dat; else rm -f grastate.dat; fi || return
+  { engine_files; log_files; } | while IFS= read -r name; do rm -rf "$name" || exit; done || return
+  rm -rf ./*relay-log*.info tc.log ddl_recovery*.log ibtmp1 gvwstate.dat galera.cache gcache.page.* sst_in_progress .sst \
+    ./*sst*.pid xtrabackup_* mariadb_backup_* .kubectl-mariadb-seed .kubectl-mariadb-moving .kubectl-mariadb-copied || return
+  tar -x -f - && cat >/dev/null || return
+  [ ! -f .my-healthcheck.cnf ] || echo "s/^password=.*/password=$probe/" | sed -i -f - .my-healthcheck.cnf
+}

@@ -1,0 +1,63 @@
+//! VolumeSnapshots, in place of a CSI driver: archives of a volume, taken while its server is stopped by a signal.
+//!
+//! With the class `stuck`, no snapshot is ever taken. Any other class than the default one and `bed` is an error.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::bed::Bed;
+use crate::command::output;
+use crate::node::init::VOLUMES;
+
+/// Prints the volume `$1`. The working directory of a server is its data directory.
+const ARCHIVE: &str = r#"cd "$1" || exit
+servers=$(find . -name ibdata1 | while read -r file; do
+  for process in /proc/[0-9]*; do [ "$process/cwd/ibdata1" -ef "$file" ] && grep -qx mariadbd "$process/comm" && echo "${process#/proc/}"; done
+done)
+trap '[ -z "$servers" ] || kill -CONT $servers' EXIT
+[ -z "$servers" ] || kill -STOP $servers
+sleep 0.1
+tar -c --numeric-owner ."#;
+
+pub(super) fn requested(bed: &Bed, snapshot: &Value) -> Result<()> {
+    let text = |path| snapshot.pointer(path).and_then(Value::as_str).unwrap_or_default();
+    let (namespace, name) = (text("/metadata/namespace"), text("/metadata/name"));
+    let status = match text("/spec/volumeSnapshotClassName") {
+        class if class == "stuck" || !snapshot["status"].is_null() => return Ok(()),
+        "" | "bed" => take(bed, namespace, name, text("/spec/source/persistentVolumeClaimName"))?,
+        class => json!({"readyToUse": false, "error": {"message": format!("there is no VolumeSnapshotClass {class}")}}),
+    };
+    let patch = json!({"status": status}).to_string();
+    output(&mut bed.kubectl(&["patch", "volumesnapshot", name, "--namespace", namespace, "--type=merge", "--patch", &patch]))
+        .map(drop)
+}
+
+fn take(bed: &Bed, namespace: &str, name: &str, claim: &str) -> Result<Value> {
+    let claim: Value =
+        serde_json::from_str(&output(&mut bed.kubectl(&["get", "pvc", claim, "--namespace", namespace, "--output=json"]))?)?;
+    let node =
+        claim["metadata"]["annotations"]["volume.kubernetes.io/selected-node"].as_str().context("The claim has no node.")?;
+    let place = format!("/var/lib/{VOLUMES}/{}", claim["spec"]["volumeName"].as_str().context("The claim is not bound.")?);
+    let mut command = bed.node_named(node)?.run(&["sh", "-c", ARCHIVE, "archive", &place])?;
+    ensure!(command.stdout(File::create(archive(bed, namespace, name)?)?).status()?.success(), "{place} cannot be archived");
+    let now = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
+    Ok(json!({"creationTime": now, "readyToUse": true, "restoreSize": claim["status"]["capacity"]["storage"]}))
+}
+
+/// Fills a new volume.
+pub(super) fn restore(bed: &Bed, namespace: &str, name: &str, node: &str, volume: &str) -> Result<()> {
+    let mut command =
+        bed.node_named(node)?.run(&["tar", "-x", "--numeric-owner", "-C", &format!("/var/lib/{VOLUMES}/{volume}")])?;
+    ensure!(command.stdin(File::open(archive(bed, namespace, name)?)?).status()?.success(), "{name} cannot be restored");
+    Ok(())
+}
+
+/// It stays until the bed is purged.
+fn archive(bed: &Bed, namespace: &str, name: &str) -> Result<PathBuf> {
+    let folder = bed.layout().root().join("snapshots");
+    fs::create_dir_all(&folder)?;
+    Ok(folder.join(format!("{namespace}.{name}.tar")))
+}
