@@ -114,6 +114,18 @@ pub async fn cluster(api: &Api, target: &Target, depth: Depth) -> Result<Snapsho
     }
 }
 
+/// The same with its journal.
+///
+/// # Errors
+/// Those of [`cluster`].
+pub async fn with_journal(api: &Api, target: &Target, depth: Depth) -> Result<Snapshot, Failure> {
+    let journals = Journals::list(api, Scope::Namespace(&target.namespace), depth.pod_timeout);
+    let (seen, journals) = join(cluster(api, target, depth), journals).await;
+    let mut seen = seen?;
+    journals.share(&mut seen);
+    Ok(seen)
+}
+
 /// Its future is large: callers box it.
 async fn observe_one(api: &Api, target: &Target, depth: Depth) -> Result<Found, Failure> {
     let scope = Scope::Namespace(&target.namespace);

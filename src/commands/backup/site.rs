@@ -140,7 +140,7 @@ impl<'a> Site<'a> {
     /// The cluster as `status` sees it, with the record of its last backup.
     pub(super) async fn seen(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
         let depth = Depth { exec: true, pod_timeout, clock: self.process.clock };
-        Box::pin(observe::named(&self.api, &TargetName::Any(self.target.name.clone()), depth)).await
+        Box::pin(observe::with_journal(&self.api, &self.target, depth)).await
     }
 
     /// The same, with the beginnings of its binary logs.

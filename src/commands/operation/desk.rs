@@ -164,11 +164,14 @@ pub async fn carry_out(
         }
     };
     if let (OperationEnd::Done { seen, remarks, task: Some(task) }, Some(before)) = (&mut end, &mut before)
-        && let Task::Switchover(switchover) = &**task
+        && matches!(**task, Task::Switchover(_) | Task::Replacing(_))
     {
-        // A failover may have elected another replica than it began with.
+        // A failover may have elected another replica than it began with, and a restore knows only now where the newest old data is.
         before.task.clone_from(task);
-        if switchover.has_diverged(seen) && !before.aborting {
+        if let Task::Switchover(switchover) = &**task
+            && switchover.has_diverged(seen)
+            && !before.aborting
+        {
             remarks.push(Box::pin(saved(desk.depth, api, seen, (switchover.from, switchover.to))).await);
         }
     }

@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::decide::finding::NextCommand;
 use crate::model::disk::{Disk, StateFile};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -101,6 +102,24 @@ impl Replacing {
     #[must_use]
     pub fn is_incomplete(&self) -> bool {
         self.archives > 0 && self.reached < Reached::Replaced
+    }
+
+    /// The commands that restore the old data, and that delete it.
+    #[must_use]
+    pub fn commands(&self) -> Vec<NextCommand> {
+        let words = |line: String| line.split(' ').map(str::to_owned).collect();
+        let back =
+            self.newest.map(|newest| format!("restore {} --method physical --from {}", self.volumes.set, self.old_data(newest)));
+        let delete = NextCommand::Kubectl(words(format!("delete pvc -l {}", self.selector())));
+        back.map(|line| NextCommand::Plugin(words(line))).into_iter().chain([delete]).collect()
+    }
+
+    fn old_data(&self, ordinal: Ordinal) -> String {
+        format!("pvc/{}/{}", self.volumes.archive(ordinal), archive_name(1))
+    }
+
+    fn selector(&self) -> String {
+        format!("{RESTORE_LABEL}={}", self.volumes.mark)
     }
 
     fn step(&self, id: &str, say: impl Into<String>, action: FileAction) -> Step {
@@ -280,19 +299,17 @@ impl Procedure for Replacing {
 
     /// Where the old data is.
     fn remarks(&self, _seen: &Snapshot) -> Vec<String> {
-        let RestoreVolumes { set, mark, data, .. } = &self.volumes;
-        let delete = format!("The PVCs stay until you delete them: `kubectl delete pvc -l {RESTORE_LABEL}={mark}`.");
         if self.archives == 0 {
-            return vec![delete];
+            return vec![format!("The PVCs of this restore have the label {}.", self.selector())];
         }
-        let place = |ordinal: &Ordinal| format!("pvc/{}/{}", self.volumes.archive(*ordinal), archive_name(1));
-        let old = match &self.newest {
+        let places: Vec<String> = self.volumes.data.keys().map(|ordinal| self.old_data(*ordinal)).collect();
+        let old = match self.newest {
             Some(newest) => {
-                format!("To get the old data back: `kubectl mariadb restore {set} --method physical --from {}`.", place(newest))
+                format!("The old data is in {}. You can restore it, or delete the PVCs of all archives.", self.old_data(newest))
             }
             None => format!(
-                "The old data is in {}, which `restore` and `backup extract` accept. It is not known which of them is the newest.",
-                data.keys().map(place).collect::<Vec<_>>().join(", ")
+                "The old data is in {} until you delete these PVCs. It is not known which is the newest.",
+                places.join(", ")
             ),
         };
         let later = (self.archives > 1).then(|| {
@@ -301,7 +318,7 @@ impl Procedure for Replacing {
                 archive_name(self.archives)
             )
         });
-        [old].into_iter().chain(later).chain([delete]).collect()
+        [old].into_iter().chain(later).collect()
     }
 
     fn begins(&mut self, step: &Step, _at: Timestamp) {

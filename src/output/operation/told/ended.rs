@@ -156,6 +156,14 @@ impl OperationMessages<'_> {
 
     fn done(&self, operation: Option<&Operation>, journal: &Journal, seen: &Snapshot) -> Ended {
         let name = &self.target.name;
+        if let Some(Task::Replacing(replacing)) = operation.map(|operation| &operation.task) {
+            let ended = self.end("done", Exit::Ok, format!("{name} is running with the data of {}.", replacing.point.as_of()));
+            return replacing
+                .commands()
+                .iter()
+                .map(|command| self.flags.line(command, &self.target.namespace))
+                .fold(ended, Ended::next);
+        }
         match (self.goal, &journal.stopped) {
             (Goal::Stop, Some(stopped)) => {
                 let last = stopped.last.pod(name);
@@ -191,9 +199,7 @@ impl OperationMessages<'_> {
                     Some(Task::Restoring(restoring)) => {
                         format!("{name} has {} as of {} again.", restoring.names(), restoring.of)
                     }
-                    Some(Task::Replacing(replacing)) => {
-                        format!("{name} is running with the data of {}.", replacing.point.as_of())
-                    }
+
                     _ => format!("The backup is loaded into {name}."),
                 };
                 self.end("done", Exit::Ok, what)

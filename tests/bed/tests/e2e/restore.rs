@@ -62,7 +62,7 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
         );
     }
     let archive =
-        ended.stdout.split([' ', '\n', '`', ',']).find(|word| word.starts_with("pvc/")).with_context(|| told(&ended))?;
+        ended.stdout.split([' ', '\n', '.', ',']).find(|word| word.starts_with("pvc/")).with_context(|| told(&ended))?;
     done(stage, &restore(&[archive]), 0)?;
     serves(stage, &written)?;
     ensure!(cluster.sql(primary, "SELECT status FROM mysql.event")? == "ENABLED");
