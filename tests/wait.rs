@@ -51,7 +51,7 @@ async fn what_can_never_be_is_refused_at_once() {
         (&["wait", "one", "--for=synced"][..], 1, "the condition can never be met: shop/one has one server"),
         (&["wait", "db", "--for=primary=db-7"], 1, "db-7 is not a pod of shop/db; its pods: db-0, db-1, db-2"),
         (&["wait", "nosuch", "--for=healthy"], 1, "there is no StatefulSet nosuch in namespace shop"),
-        (&["wait", "--for=healthy"], 1, "namespace shop has 2 clusters: db, one"),
+        (&["wait", "--for=healthy"], 2, "namespace shop has 2 clusters: db, one"),
         (&["wait", "db", "--for=ready"], 2, "wait for healthy, synced or primary=POD"),
         (&["wait", "db"], 2, "--for <WHAT>"),
     ] {

@@ -108,7 +108,7 @@ async fn find(api: &Api, args: &cli::Wait) -> Result<StatefulSet, Failure> {
         1 => Ok(sets.remove(0)),
         count => {
             let names: Vec<&str> = sets.iter().map(|set| set.name.as_str()).collect();
-            Err(Failure::new(Kind::Other, format!("namespace {namespace} has {count} clusters: {}", names.join(", ")))
+            Err(Failure::new(Kind::Usage, format!("namespace {namespace} has {count} clusters: {}", names.join(", ")))
                 .hint("name the one to wait for"))
         }
     }

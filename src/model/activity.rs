@@ -8,6 +8,8 @@ pub struct Activity {
     /// Transactions with changes that have been open for some seconds.
     pub transactions: Vec<String>,
     pub backups: Vec<String>,
+    /// Why it is unknown whether a physical backup is running.
+    pub backups_unknown: Option<String>,
     /// Scheduled events that are enabled.
     pub events: Vec<String>,
 }

@@ -68,11 +68,15 @@ async fn read(api: &Api, pod: &PodRef) -> Result<Activity, Denied> {
     // Only one session can be in a backup stage. The first stage blocks no client, and ends with this connection. Some
     // versions of Galera desync a member for it.
     let is_galera = texts("SHOW GLOBAL VARIABLES LIKE 'wsrep_on'").await?.contains(&"ON".to_owned());
-    if !is_galera && waits_for_lock(&mut connection, "BACKUP STAGE START").await? {
-        backups.push("mariadb-backup or a snapshot (BACKUP STAGE)".to_owned());
+    let mut backups_unknown = None;
+    if !is_galera {
+        match waits_for_lock(&mut connection, "BACKUP STAGE START").await? {
+            Ok(waits) => backups.extend(waits.then(|| "mariadb-backup or a snapshot (BACKUP STAGE)".to_owned())),
+            Err(error) => backups_unknown = Some(error),
+        }
     }
     connection.end();
-    Ok(Activity { blockers, transactions, backups, events })
+    Ok(Activity { blockers, transactions, backups, backups_unknown, events })
 }
 
 /// The first table that cannot be read because of a lock. Without a plugin, the server has no list of such locks.
@@ -80,17 +84,19 @@ async fn locked_table(connection: &mut Connection) -> Result<Option<String>, Den
     for row in connection.tell("SHOW OPEN TABLES WHERE In_use > 0").await?.iter().take(MAX_TABLES) {
         let [Some(database), Some(table), ..] = &row[..] else { continue };
         let name = [database, table].map(|part| format!("`{}`", part.replace('`', "``"))).join(".");
-        if waits_for_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await? {
+        if waits_for_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await? == Ok(true) {
             return Ok(Some(name));
         }
     }
     Ok(None)
 }
 
-async fn waits_for_lock(connection: &mut Connection, statement: &str) -> Result<bool, Denied> {
+/// The inner error is any other one of the server, such as a missing privilege.
+async fn waits_for_lock(connection: &mut Connection, statement: &str) -> Result<Result<bool, String>, Denied> {
     match connection.tell(statement).await {
-        Ok(_) => Ok(false),
-        Err(Denied::Refused(error)) => Ok(error.starts_with(LOCKED) || error.starts_with(STAGE_FAILED)),
+        Ok(_) => Ok(Ok(false)),
+        Err(Denied::Refused(error)) if error.starts_with(LOCKED) || error.starts_with(STAGE_FAILED) => Ok(Ok(true)),
+        Err(Denied::Refused(error)) => Ok(Err(error)),
         Err(denied) => Err(denied),
     }
 }

@@ -242,3 +242,11 @@ async fn it_may_be_cut_after_any_statement() {
         stream::iter((1..=all).map(|number| cut_after(number, dies, way))).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
     }
 }
+
+#[tokio::test]
+async fn without_the_privilege_it_is_unknown_whether_a_backup_runs() {
+    let world = World::with([Cluster::replication("shop", "db", 3).controlled(false)]);
+    world.lock().reply("BACKUP STAGE START", crate::support::world::client::Reply::error(1227, "Access denied"));
+    let plan = played(&world.serve().await, &["switchover", "db", "--dry-run", "--routing=external"], 0).await.stdout;
+    assert!(plan.contains("unknown: 1227"), "{plan}");
+}

@@ -199,7 +199,12 @@ pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
     }
     let reasons = match &report.election.outcome {
         ElectionOutcome::NotNeeded { .. } => return vec![plugin(&["status", name])],
-        ElectionOutcome::Elected { .. } => return vec![explain(&rules::galera::ALL_DOWN)],
+        ElectionOutcome::Elected { .. } => {
+            let (objects, members) = (&report.seen.objects, report.election.candidates.len().to_string());
+            let is_unsized = objects.stateful_set.replicas == 0 && objects.manager.view().is_none();
+            let recover = ["galera", "recover", name, "--replicas", &members];
+            return vec![plugin(if is_unsized { &recover } else { &recover[..3] })];
+        }
         ElectionOutcome::Refused(reasons) => reasons,
     };
     let mut next = Vec::new();

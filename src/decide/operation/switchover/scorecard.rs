@@ -74,7 +74,13 @@ fn of_primary(primary: &Server, activity: Option<&Fact<Activity>>) -> Checks {
         Some(Fact::Known(activity)) => checks.extend([
             ("statements", "no long write or DDL, no LOCK TABLES".to_owned()),
             ("transactions", list(&activity.transactions, "will be rolled back: ", "no long one")),
-            ("backup", list(&activity.backups, "may fail or block the switchover: ", "none is running")),
+            (
+                "backup",
+                match &activity.backups_unknown {
+                    Some(why) if activity.backups.is_empty() => format!("unknown: {why}"),
+                    _ => list(&activity.backups, "may fail or block the switchover: ", "none is running"),
+                },
+            ),
             ("events", list(&activity.events, "", "none")),
         ]),
     }
