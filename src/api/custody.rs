@@ -4,8 +4,8 @@ use kube::core::params::ListParams;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::decide::operation::custody::{Autoscaler, Custody};
 use crate::failure::Kind;
+use crate::model::custody::{Autoscaler, Custody};
 use crate::model::fact::Fact;
 use crate::model::gitops::GitOps;
 use crate::model::operator::ApiGroup;

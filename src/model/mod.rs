@@ -5,6 +5,7 @@ pub mod backup;
 pub mod binary_log;
 pub mod changes;
 pub mod comparison;
+pub mod custody;
 pub mod disk;
 pub mod disruption;
 pub mod fact;

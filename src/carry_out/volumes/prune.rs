@@ -15,7 +15,6 @@ use crate::carry_out::prepare::{unseen, whole_set};
 use crate::carry_out::{Consent, Mode};
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::Helper;
-use crate::decide::operation::custody::Custody;
 use crate::decide::operation::journal::Holder;
 use crate::decide::operation::plan::{Loss, Refusal};
 use crate::decide::rules::volumes as rules;
@@ -24,6 +23,7 @@ use crate::decide::volumes::prune::{
     survivors_of_both, to_read, unfit,
 };
 use crate::failure::{Failure, Kind};
+use crate::model::custody::Custody;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;

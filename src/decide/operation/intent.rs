@@ -1,11 +1,11 @@
 //! What the user requests, and whether it begins.
 
+use crate::model::custody::Custody;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::beginning::Beginning;
-use super::custody::Custody;
 use super::goal::Goal;
 use super::journal::Operation;
 use super::preflight::{self, PreflightRequest};

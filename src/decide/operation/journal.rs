@@ -156,7 +156,7 @@ impl Operation {
         self.steps_are_done(&step.id);
         if self.begun.last().is_none_or(|last| last.id != step.id) {
             // An abort does not return to what an emergency has ended, either.
-            let back = self.aborting || step.emergency || step.id.starts_with("settle ");
+            let back = self.aborting || step.emergency || step.reverts;
             self.begun.push(Begun { back, ..Begun::new(step, at) });
         }
         if let Some((from, to)) = step.act.range() {

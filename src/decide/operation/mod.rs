@@ -27,7 +27,6 @@ pub mod beginning;
 pub mod bootstrap;
 pub mod bootstrapping;
 pub mod choice;
-pub mod custody;
 pub mod departure;
 pub mod formation;
 pub mod gates;

@@ -108,17 +108,34 @@ pub struct Step {
     /// Stops a second cluster that has just been bootstrapped: at once, without a confirmation (safety A7).
     #[serde(default)]
     pub emergency: bool,
+    /// It reverts an earlier step after a timeout, so that an abort does not revert it in turn.
+    #[serde(skip)]
+    pub reverts: bool,
 }
 
 impl Step {
     pub fn new(id: impl Into<String>, say: impl Into<String>, act: Action) -> Self {
-        Self { id: id.into(), say: say.into(), act, undo: None, no_return: false, unasked: false, emergency: false }
+        Self {
+            id: id.into(),
+            say: say.into(),
+            act,
+            undo: None,
+            no_return: false,
+            unasked: false,
+            emergency: false,
+            reverts: false,
+        }
     }
 
     /// A change of the range; `undo` is the opposite change.
     pub fn range(id: impl Into<String>, say: impl Into<String>, from: Range, to: Range) -> Self {
         let undo = Some(Action::Range { from: to, to: from });
         Self { undo, ..Self::new(id, say, Action::Range { from, to }) }
+    }
+
+    #[must_use]
+    pub fn reverting(self) -> Self {
+        Self { reverts: true, ..self }
     }
 
     #[must_use]

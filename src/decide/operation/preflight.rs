@@ -2,6 +2,7 @@
 
 use crate::decide::rules::{galera, operations as rules};
 use crate::decide::verdict::verdict;
+use crate::model::custody::{Autoscaler, Custody};
 use crate::model::fact::{Fact, Why};
 use crate::model::folders::{FolderContents, Medium};
 use crate::model::gitops::GitOps;
@@ -12,7 +13,6 @@ use crate::model::operator::ClusterMode;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::{Primary, Topology};
 
-use super::custody::{Autoscaler, Custody};
 use super::goal::{Effect, Goal};
 use super::operator::view;
 use super::plan::Refusal;

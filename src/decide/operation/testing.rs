@@ -2,13 +2,13 @@
 
 use std::ops::{Deref, DerefMut};
 
+use crate::model::custody::Custody;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::noon;
 
 use super::beginning::Beginning;
-use super::custody::Custody;
 use super::goal::Goal;
 use super::intent::Intent;
 use super::journal::Operation;

@@ -129,7 +129,7 @@ pub fn set_back(seen: &Snapshot, memo: &Memo, begun: &[Begun], or: Option<Range>
         return None;
     }
     let say = "set replicas back to the number of pods that exist";
-    Some(Step::new(format!("settle at {} replicas", to.replicas), say, Action::Range { from, to }))
+    Some(Step::new(format!("settle at {} replicas", to.replicas), say, Action::Range { from, to }).reverting())
 }
 
 /// The range that matches the pods now. `None`: the StatefulSet has it already.

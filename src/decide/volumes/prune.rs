@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use crate::decide::finding::Severity;
-use crate::decide::operation::custody::Custody;
 use crate::decide::operation::gates::together_or_arbitrated;
 use crate::decide::operation::plan::{Loss, Refusal};
 use crate::decide::operation::stopped::Stopped;
@@ -13,6 +12,7 @@ use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::{NOT_AS_WANTED, SURVIVORS_UNWELL, VOLUMES_STAY};
 use crate::decide::settled::settled;
 use crate::decide::verdict::verdict;
+use crate::model::custody::Custody;
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::SignedDuration;
 
 use crate::decide::finding::NextCommand;
-use crate::decide::operation::custody::{Autoscaler, Custody};
 use crate::decide::operation::plan::{Loss, Refusal};
 use crate::decide::operation::testing::UNMANAGED;
+use crate::model::custody::{Autoscaler, Custody};
 use crate::model::disk::{ServerProcess, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::grastate::Grastate;

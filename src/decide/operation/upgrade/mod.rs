@@ -222,7 +222,7 @@ impl Procedure for Upgrade {
         let (from, to) = settled_at(seen, self)?;
         let say = "set the partition back, so that pods that were not replaced are not replaced later";
         let revision = self.revision.clone();
-        Some(Step::new(format!("settle at partition {}", to.partition), say, Action::Rollout { from, to, revision }))
+        Some(Step::new(format!("settle at partition {}", to.partition), say, Action::Rollout { from, to, revision }).reverting())
     }
 
     fn primary_move(&self) -> Option<&PrimaryMove> {

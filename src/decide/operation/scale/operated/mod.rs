@@ -231,7 +231,7 @@ fn coming(seen: &Snapshot, view: &OperatorView, operated: &Operated, now: Range)
 fn call_off(seen: &Snapshot, view: &OperatorView, now: Range, failed: Option<String>) -> Step {
     let act = Action::Replicas { from: view.spec.replicas, to: now.replicas, failed };
     let say = format!("cancel the change in mariadb-operator: {} keeps {}", seen.target.name, members(now.replicas));
-    Step::new(format!("settle at {} replicas", now.replicas), say, act)
+    Step::new(format!("settle at {} replicas", now.replicas), say, act).reverting()
 }
 
 /// The StatefulSet has as many pods as the object requests.
