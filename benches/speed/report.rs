@@ -1,4 +1,4 @@
-//! The table of figures, as it stands in `docs/performance.md`.
+//! The table of figures, for `docs/performance.md`.
 
 use std::fmt::Display;
 

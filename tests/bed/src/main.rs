@@ -55,7 +55,7 @@ enum Command {
     Demo(cli::demo::Args),
     /// Format, lint and test everything
     Test(cli::test::Args),
-    /// Measure speed, memory and size; prints the tables of docs/performance.md
+    /// Measure speed, memory and size; prints the figures for docs/performance.md
     Bench {
         /// Only these parts: network, loop, dead, fleet, weight
         parts: Vec<String>,

@@ -33,6 +33,7 @@ const GALERA: &[(&str, &[i32])] = &[
     ("operation resume db", &[0]),
     ("operation abort db", &[0]),
     ("backup create db --to db.sql", &[0]),
+    ("backup show db", &[0]),
     ("backup verify db.sql --level start", &[0]),
     ("restore db --from db.sql", &[0]),
     ("restart db --pod db-2", &[0]),
@@ -40,6 +41,7 @@ const GALERA: &[(&str, &[i32])] = &[
     ("upgrade db --image mariadb:11.8.6 --partition 2", &[0]),
     ("upgrade db --partition 1", &[0]),
     ("upgrade db", &[0]),
+    ("upgrade db --image mariadb:11.8.6", &[0]),
     ("scale db --replicas 5 --dry-run", &[0]),
     ("scale db --replicas 5", &[0]),
     ("scale db --replicas 3", &[0]),
@@ -76,15 +78,14 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("galera bootstrap db-0 --accept-data-loss=db-2:unread:pvc-0d1c5a0e-5f7b-4e7e-9d0a-6b0a3a1f7c11", "recover::chosen_behind"),
     ("restore db --from pvc/backups/monday --to-time 2026-12-24T14:31:59Z", "backup::to_a_second"),
     ("backup extract pvc/backups/monday --to shop.sql --to-time 2026-12-24T14:31:59Z -D shop", "backup::to_a_second"),
+    ("backup list pvc/backups", "backup::to_a_second"),
+    ("restore db --from pvc/backups/monday --method physical", "restore::destroyed"),
     ("backup errant db-0 --to db-0-errant.sql", "failover::killed"),
     ("sql db --write --file db-0-errant.sql", "failover::killed"),
     ("suspend db", "permissions::roles_of_the_page"),
     ("unsuspend db", "permissions::roles_of_the_page"),
     ("sql db --on db-1 --write --execute 'SET GLOBAL read_only = OFF'", "switchover::killed"),
 ];
-
-/// Placeholders in the documents.
-const PLACEHOLDERS: [&str; 8] = ["NAME", "POD", "FILE", "OLD", "CODE", "SAVED", "FOLDER", "N"];
 
 pub fn typed(stage: &Stage) -> Result<()> {
     let known = GALERA.iter().chain(REPLICATION).map(|(line, _)| *line).chain(ELSEWHERE.iter().map(|(line, _)| *line));
@@ -156,8 +157,8 @@ fn shown() -> Result<BTreeSet<String>> {
                 let rest = &line[at + words.len()..];
                 let end = if line[..at].ends_with('`') { rest.find('`') } else { rest.find(" #") };
                 let command = rest[..end.unwrap_or(rest.len())].trim().replace("-n shop ", "");
-                let stands_for = |word: &str| PLACEHOLDERS.contains(&word);
-                if !command.starts_with("explain") && !command.split([' ', '/', '=']).any(stands_for) {
+                let command = command.replace(" POD", " db-2").replace(" OLD", " mariadb:11.8.6");
+                if !command.starts_with("explain") {
                     found.insert(command);
                 }
             }
