@@ -16,14 +16,15 @@ send() {
   [ -n "$packer" ] || { packer=gzip; command -v zstd >/dev/null 2>&1 && packer=zstd; }
   [ -z "$to" ] || command -v socat >/dev/null 2>&1 || fail "the container has no socat"
   beat
-  # 4: the original stdout. 6: a copy of the data, whose bytes are counted.
+  # 4: the original stdout. 6: the report of dd, which counts the bytes.
   exec 4>&1 5>&2
   if [ -n "$to" ]; then exec 5>&1; else await_client; fi
-  ended=$({ { "$@" | { "$packer" -q -c -1; echo "packed:$?" >&3; } | deliver; } 6>&1 | echo "sent:$(wc -c)" >&3; } 3>&1)
+  ended=$({ { "$@" | { "$packer" -q -c -1; echo "packed:$?" >&3; } | deliver; } 6>&1 | sed -n 's/^\([0-9]*\) byte.*/sent:\1/p' >&3; } 3>&1)
   rest
   case $ended in *made:0*) ;; *) fail "${tool##*/} did not finish" ;; esac
   case $ended in *packed:0*) ;; *) fail "$packer did not finish" ;; esac
-  case $ended in *lost*) fail "the connection to the receiving pod failed" ;; esac
+  case $ended in *lost*) fail "the connection to the receiver failed" ;; esac
+  case $ended in *sent:*) ;; *) fail "dd did not report how many bytes were sent" ;; esac
   for sent in $ended; do case $sent in sent:*) break ;; esac; done
   echo "kubectl-mariadb: compression $packer" >&5
   echo "kubectl-mariadb: sent ${sent#sent:}" >&5
@@ -32,9 +33,11 @@ send() {
   wait "$awaits"
 }
 
+count() { LC_ALL=C dd bs=262144 2>&6 || echo lost >&3; }
+
 deliver() {
-  [ -n "$to" ] || { tee /dev/fd/6 >&4; return; }
-  tee /dev/fd/6 | socat -u STDIN "$to,retry=20,interval=1,connect-timeout=5" >&2 || echo lost >&3
+  [ -n "$to" ] || { count >&4; return; }
+  count | socat -u -b 262144 STDIN "$to,retry=20,interval=1,connect-timeout=5" >&2 || echo lost >&3
 }
 
 # Dumps the databases "$@". The GTID position is at the beginning of a dump or, with newer versions, at its end.
