@@ -23,15 +23,18 @@ pub struct Release {
     suite: &'static str,
     /// "10.11"
     series: &'static str,
+    /// Further packages. The official images have `zstd` and Bitnami's do not, so backups are tried with and without it.
+    tools: &'static [&'static str],
 }
 
 /// The releases whose MariaDB the bed runs.
-pub const RELEASES: [Release; 2] = [Release { suite: "bookworm", series: "10.11" }, Release { suite: "trixie", series: "11.8" }];
+pub const RELEASES: [Release; 2] =
+    [Release { suite: "bookworm", series: "10.11", tools: &[] }, Release { suite: "trixie", series: "11.8", tools: &["zstd"] }];
 
 impl Release {
     /// Of all that the layers with MariaDB's packages depend on.
     fn layers_digest(self) -> String {
-        let lists = [BASE, MARIADB, LEFT_OUT, KEPT, NOT_PACKED].concat();
+        let lists = [BASE, self.tools, MARIADB, LEFT_OUT, KEPT, NOT_PACKED].concat();
         digest([RECIPE, self.suite, self.series].into_iter().chain(lists))
     }
 
@@ -162,7 +165,7 @@ impl Pair {
 /// # Errors
 /// If a program is missing, the archive of Debian is out of reach, or a package does not install.
 pub fn archive(release: Release, cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-    let Release { suite, series } = release;
+    let Release { suite, series, .. } = release;
     let layers = cache.get("mariadb-layers", &release.layers_digest(), |place| {
         let doing = format!("installing MariaDB {series} of Debian {suite} for the images");
         progress.during(doing, Some(USUAL_LAYERS), |step| build(release, place, step))
@@ -195,10 +198,10 @@ fn of(series: &str) -> Option<Release> {
 
 /// Makes the layers in `place`.
 fn build(release: Release, place: &Path, step: &Step) -> Result<()> {
-    let Release { suite, series } = release;
+    let Release { suite, series, .. } = release;
     step.note("Debian");
     let sources = Sources::of_this_machine()?;
-    let tree = Tree::bootstrap(&place.join("tree"), suite, BASE, &sources)?;
+    let tree = Tree::bootstrap(&place.join("tree"), suite, &[BASE, release.tools].concat(), &sources)?;
     let (user, id, home) = MYSQL;
     tree.add_user(user, id, home)?;
     let mut found = tree.versions("mariadb-server")?;
