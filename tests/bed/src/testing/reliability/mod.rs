@@ -136,7 +136,7 @@ const HEAD: &str = "<!-- Written by `cargo bed test --all` from what its trials 
 # Reliability
 
 What the plugin does when something goes wrong, as tried on real clusters of three servers, MariaDB 10.11 and 11.8. In every trial
-that has a time, clients write all along; afterwards each row that was acknowledged to them is looked for on every server, and
+that has a time, clients write before or during the fault; afterwards each row that was acknowledged to them is looked for on every server, and
 all servers must hold the same. None was missing, except where the table says so.
 
 Times run from the command to its end, on two cores that carry the whole cluster. `cargo bed test --all` repeats all trials.
