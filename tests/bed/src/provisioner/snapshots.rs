@@ -44,7 +44,8 @@ fn take(bed: &Bed, namespace: &str, name: &str, claim: &str) -> Result<Value> {
     let mut command = bed.node_named(node)?.run(&["sh", "-c", ARCHIVE, "archive", &place])?;
     ensure!(command.stdout(File::create(archive(bed, namespace, name)?)?).status()?.success(), "{place} cannot be archived");
     let now = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
-    Ok(json!({"creationTime": now, "readyToUse": true, "restoreSize": claim["status"]["capacity"]["storage"]}))
+    let size = &claim["status"]["capacity"]["storage"];
+    Ok(json!({"boundVolumeSnapshotContentName": name, "creationTime": now, "readyToUse": true, "restoreSize": size}))
 }
 
 /// Fills a new volume.

@@ -126,6 +126,33 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     })
 }
 
+/// What each method costs the writers: rows per second, and the longest time without an acknowledgement.
+pub fn beside_writers(stage: &Stage) -> Result<()> {
+    add_large_table(stage)?;
+    let (writers, _) = writing(stage)?;
+    // It waits until the replica has the large table.
+    done(stage, &["backup", "create", "db", PATIENT], 0)?;
+    let rows = || fs::read_to_string(stage.folder.join("acknowledged")).map(|log| log.lines().count());
+    let mut figures = Vec::new();
+    for method in ["none", "logical", "physical", "snapshot"] {
+        let (before, began, _) = (rows()?, Instant::now(), writers.longest_gap());
+        match method {
+            "none" => std::thread::sleep(Duration::from_secs(5)),
+            _ => drop(done(stage, &["backup", "create", "db", "--method", method, PATIENT], 0)?),
+        }
+        let rate = (rows()? - before) as f32 / began.elapsed().as_secs_f32();
+        figures.push(format!("{method}: {rate:.0} rows/s, longest gap {:.2} s", writers.longest_gap().as_secs_f32()));
+    }
+    let written = writers.stop()?.acknowledged;
+    oracle::check(&stage.cluster, &written)?;
+    stage.record(Record {
+        fault: "none: backups beside writers".to_owned(),
+        did: figures.join("; "),
+        took: None,
+        acknowledged: Some(written.rows()),
+    })
+}
+
 /// mariadb-operator makes backups on demand, as its own objects describe them.
 pub fn by_the_operator(stage: &Stage) -> Result<()> {
     let storage = json!({"persistentVolumeClaim": {
@@ -175,6 +202,9 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
     let status = done(stage, &["status", "db"], 0)?;
     ensure!(says(&status, "ago: backup/yearly") || says(&status, "ago: physicalbackup/model"), "{}", told(&status));
     restore_those_of_the_operator(stage, &written)?;
+    done(stage, &["suspend", "db", "--yes", PATIENT], 0)?;
+    ensure!(done(stage, &["backup", "create", "db", "--to", "physicalbackup/model"], 5)?.stderr.contains("suspended"));
+    done(stage, &["unsuspend", "db", "--yes", PATIENT], 0)?;
     stage.cluster.kubectl(&["delete", "backups.k8s.mariadb.com,physicalbackups.k8s.mariadb.com", "--all"])?;
     stage.record(Record {
         fault: "none: mariadb-operator is asked for backups".to_owned(),

@@ -61,7 +61,12 @@ pub fn restored(stage: &Stage) -> Result<()> {
     done(stage, &["backup", "create", "db", "--to", "volumesnapshot/monday", PATIENT], if has_claims { 0 } else { 5 })?;
     if has_claims {
         stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
-        let ended = run(stage, &["restore", "db", "--method", "physical", "--from", "volumesnapshot/monday"])?;
+        let restore = |method| run(stage, &["restore", "db", "--method", method, "--from", "volumesnapshot/monday"]);
+        let mut ended = restore("physical")?;
+        // Such a Galera cluster cannot be bootstrapped.
+        if mix.program == Program::OwnDefaults && ended.stdout.contains("MDB764") {
+            ended = restore("logical")?;
+        }
         ensure!(ended.code == Some(0), "{mix}: {}", told(&ended));
     }
     holds(stage, &before, &acknowledged)

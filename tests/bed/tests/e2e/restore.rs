@@ -131,6 +131,24 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
     })
 }
 
+/// The plugin is killed while it archives the old data.
+pub fn aborted(stage: &Stage) -> Result<()> {
+    let (writers, _) = writing(stage)?;
+    done(stage, &["backup", "create", "db", "--method", "physical", "--to", "physical", PATIENT], 0)?;
+    let claims = || stage.cluster.kubectl(&["get", "pvc", "-o", "name"]);
+    let before = claims()?;
+    kill_when(stage, &restore(&["physical"]), |set, pods| {
+        set["spec"]["replicas"] == 0 && pods.iter().any(|pod| pod.contains("store"))
+    })?;
+    done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
+    serves(stage, &writers.stop()?.acknowledged)?;
+    wait_until("the new PVCs are gone", 2 * SOON, || {
+        ensure!(claims()? == before, "{}", claims()?);
+        Ok(())
+    })?;
+    stage.said("the plugin is killed after it has stopped the servers", "`operation abort` started them on their old data")
+}
+
 /// A dump that `kubectl exec` has cut between two statements is not restored. A whole one is, also of a single database.
 pub fn dump_by_hand(stage: &Stage) -> Result<()> {
     let written = writing(stage)?.0.stop()?.acknowledged;

@@ -234,6 +234,7 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
             &[
                 ("restore::snapshot::replication", KEEPS, snapshot.2),
                 ("restore::there_and_back::replication", KEEPS, files.2),
+                ("restore::aborted", KEEPS, restore::aborted),
                 ("restore::destroyed::replication", SPOILS, destroyed.2),
             ],
         ),
@@ -250,7 +251,9 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
         group(Shape::bitnami(other), &[snapshot, destroyed]),
     ];
     let receiver = group(Shape::new(Kind::Single, other), &[("backup_faults::receiver", SPOILS, backup_faults::receiver)]);
-    groups.push(Group { alone: true, ..receiver });
+    let measured = [(Kind::Galera, "backup::beside_writers"), (Kind::Replication, "backup::beside_writers::replication")];
+    let measured = measured.map(|(kind, name)| group(Shape::new(kind, one), &[(name, SPOILS, backup::beside_writers)]));
+    groups.extend(measured.into_iter().chain([receiver]).map(|group| Group { alone: true, ..group }));
     groups
 }
 

@@ -16,7 +16,7 @@ use crate::status::{self, galera, nodes, operator, replication, single};
 use crate::switchover;
 use crate::upgrade;
 use crate::verify;
-use crate::{backup, contents};
+use crate::{backup, contents, restore};
 
 /// The longest groups come first, so that the others run beside them.
 pub(super) fn groups() -> Vec<Group> {
@@ -79,6 +79,7 @@ pub(super) fn groups() -> Vec<Group> {
             &[
                 ("status::healthy_single", KEEPS, status::healthy),
                 ("status::many_connections", KEEPS, single::many_connections),
+                ("restore::snapshot::single", KEEPS, restore::snapshot),
                 ("status::volume_full", SPOILS, single::volume_full),
             ],
         ),
