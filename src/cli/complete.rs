@@ -95,6 +95,7 @@ const FREE: &[&str] = &[
     "accept_data_loss",
     "current_replicas",
     "database",
+    "snapshot_class",
     "db_user",
     "execute",
     "image",

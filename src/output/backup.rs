@@ -300,9 +300,9 @@ impl Screen for StoredBackup {
         let server =
             self.pod.as_ref().zip(self.server_version.as_ref()).map(|(pod, version)| format!("{pod}, MariaDB {version}"));
         let restored = self.restored.as_ref().map(|Restored { seconds, tables, rows, position }| {
-            let at = position.as_ref().map_or_else(String::new, |position| format!(" at {position}"));
+            let at = position.as_ref().map_or_else(String::new, |position| format!("; position in its files: {position}"));
             format!(
-                "in {} on a temporary server{at}, which read {tables} tables without an error and counted {rows} rows",
+                "in {} on a temporary server, which read {tables} tables without an error (rows: {rows}{at})",
                 duration(*seconds)
             )
         });

@@ -8,6 +8,7 @@ use super::upgrade::{OLD, one_line};
 use super::*;
 use crate::support::cuts::{AT_ONCE, points};
 use crate::support::world::Pod;
+use crate::support::world::client::Reply;
 use crate::support::world::replication::Behind;
 
 const SWITCHOVER: &[&str] = &["switchover", "db", "-y"];
@@ -245,8 +246,8 @@ async fn it_may_be_cut_after_any_statement() {
 
 #[tokio::test]
 async fn without_the_privilege_it_is_unknown_whether_a_backup_runs() {
-    let world = World::with([Cluster::replication("shop", "db", 3).controlled(false)]);
-    world.lock().reply("BACKUP STAGE START", crate::support::world::client::Reply::error(1227, "Access denied"));
-    let plan = played(&world.serve().await, &["switchover", "db", "--dry-run", "--routing=external"], 0).await.stdout;
+    let world = second_leads(true);
+    world.lock().reply("BACKUP STAGE START", Reply::error(1227, "Access denied"));
+    let plan = played(&world.serve().await, &["switchover", "db", "--dry-run"], 0).await.stdout;
     assert!(plan.contains("unknown: 1227"), "{plan}");
 }

@@ -120,7 +120,13 @@ fn operated(
             &site.target,
             Depth { exec: false, pod_timeout: request.pod_timeout, clock: process.clock },
         );
-        let group = seen.await?.objects.manager.operator().map(|operator| operator.group);
+        let manager = seen.await?.objects.manager;
+        // A scheduled dump is made by a Job alone.
+        if kind == BackupKind::Physical && manager.view().is_some_and(|view| view.spec.suspended) {
+            let why = format!("mariadb-operator is suspended for {}, and starts no backup", site.target.name);
+            return Err(Failure::new(Kind::Refused, why).hint("run `unsuspend` first, or name a local file or a PVC"));
+        }
+        let group = manager.operator().map(|operator| operator.group);
         let group = group.ok_or_else(|| {
             Failure::new(Kind::Refused, format!("{} is not managed by mariadb-operator", site.target.name))
                 .hint("name a local file or a PVC")

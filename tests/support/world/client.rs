@@ -177,6 +177,7 @@ impl Session {
         ]
         .iter()
         .any(|start| text.starts_with(start))
+            && !world.peek().replies.contains_key(&(String::new(), text.to_owned()))
         {
             return true;
         }
