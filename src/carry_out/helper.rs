@@ -65,7 +65,7 @@ pub struct Helpers<'a> {
 }
 
 /// A created Job.
-struct Made {
+struct CreatedJob {
     job: String,
     uid: String,
 }
@@ -228,7 +228,7 @@ impl<'a> Helpers<'a> {
     }
 
     /// Waits for the end of a pod that runs.
-    async fn ended(&self, helper: &Helper, made: &Made) -> Result<Pod, Why> {
+    async fn ended(&self, helper: &Helper, made: &CreatedJob) -> Result<Pod, Why> {
         let began = Instant::now();
         while began.elapsed() < helper.kind.lifetime() {
             match self.pod_of(made).await.map_err(unread)? {
@@ -247,7 +247,7 @@ impl<'a> Helpers<'a> {
         let alive = self.alive.borrow().clone();
         let removed = join_all(alive.iter().map(|(job, uid)| async move {
             match uid {
-                Some(uid) => self.remove(&Made { job: job.clone(), uid: uid.clone() }).await,
+                Some(uid) => self.remove(&CreatedJob { job: job.clone(), uid: uid.clone() }).await,
                 None => self.was_not_made(job).await,
             }
         }));
@@ -293,12 +293,12 @@ impl<'a> Helpers<'a> {
     }
 
     /// Deletes a Job whose pod writes no more, without waiting for the pod. It stays on the list of those to check at the end.
-    async fn dismiss(&self, made: &Made) -> bool {
+    async fn dismiss(&self, made: &CreatedJob) -> bool {
         let deleted = delete(self.api, Resource::Jobs, self.namespace, &made.job, &made.uid, false).await;
         matches!(deleted, Ok(()) | Err(Denied::Gone)) || self.remove(made).await
     }
 
-    async fn make(&self, helper: &Helper) -> Result<Made, Why> {
+    async fn make(&self, helper: &Helper) -> Result<CreatedJob, Why> {
         let created = match self.ask_for(helper).await {
             Err(Denied::Exists) => {
                 self.clear(helper).await?;
@@ -323,7 +323,7 @@ impl<'a> Helpers<'a> {
         // A Job is never watched or deleted by its name alone.
         let uid = uid(&job).ok_or_else(|| unsure("the response of the API server contains no uid"))?.to_owned();
         self.alive.borrow_mut().insert(helper.name.clone(), Some(uid.clone()));
-        Ok(Made { job: helper.name.clone(), uid })
+        Ok(CreatedJob { job: helper.name.clone(), uid })
     }
 
     /// Creates the Job. It is added to the list before the request is sent, so that it is not forgotten after an interrupt.
@@ -362,7 +362,7 @@ impl<'a> Helpers<'a> {
         let uid = uid(&job).ok_or_else(|| {
             Why::Failed(format!("the response of the API server contains no uid of the ended Job {}", helper.name))
         })?;
-        let made = Made { job: helper.name.clone(), uid: uid.to_owned() };
+        let made = CreatedJob { job: helper.name.clone(), uid: uid.to_owned() };
         if self.remove(&made).await {
             Ok(())
         } else {
@@ -372,7 +372,7 @@ impl<'a> Helpers<'a> {
 
     /// Waits until the pod can be used: one that reads files must run, one that recovers a position must have ended, one that takes a copy
     /// may do either.
-    async fn wait(&self, helper: &Helper, made: &Made) -> Result<Pod, Why> {
+    async fn wait(&self, helper: &Helper, made: &CreatedJob) -> Result<Pod, Why> {
         let began = Instant::now();
         let (running, ended) = match helper.kind {
             HelperKind::Inspect | HelperKind::Store | HelperKind::Drill => (true, false),
@@ -419,7 +419,7 @@ impl<'a> Helpers<'a> {
     }
 
     /// The pod of a Job.
-    async fn pod_of(&self, made: &Made) -> Result<Option<Pod>, Failure> {
+    async fn pod_of(&self, made: &CreatedJob) -> Result<Option<Pod>, Failure> {
         // By the label of this program: that of the Job controller has another name before Kubernetes 1.27.
         let found = list_pods(self.api, Scope::Namespace(self.namespace), &Pods::Selected(HELPER_LABEL)).await?;
         let ours = found.into_values().flatten().find(|pod| pod.controller.as_ref() == Some(&made.uid));
@@ -447,7 +447,7 @@ impl<'a> Helpers<'a> {
     }
 
     /// Deletes the Job with this uid, and waits until it and its pod are gone. `false`: that is not confirmed.
-    async fn remove(&self, made: &Made) -> bool {
+    async fn remove(&self, made: &CreatedJob) -> bool {
         let work = async {
             let mut deleted = false;
             loop {

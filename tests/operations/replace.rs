@@ -90,3 +90,12 @@ async fn partly_replaced_data_is_not_started_by_an_abort_and_can_be_restored_aga
     played(&server, &[RESTORE, &["--replicas", "3"]].concat(), 0).await;
     assert!(!world.lock().cluster("db").as_replication().takes_no_writes());
 }
+
+#[tokio::test]
+async fn files_that_another_pod_mounts_are_not_replaced() {
+    let world = backed_up(false, "all rows").await;
+    world.lock().cluster("db").volumes.guests.extend([("rescue".to_owned(), "data-db-1".to_owned())]);
+    let run = played(&serve(&world, &Fates::default()).await, RESTORE, 1).await;
+    assert!(run.stderr.contains("rescue"), "{}", run.stderr);
+    assert!(!is_replaced(&world));
+}

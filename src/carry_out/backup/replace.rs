@@ -11,12 +11,12 @@ use uuid::Uuid;
 use crate::api::PodRef;
 use crate::api::sql::connection::{Connection, literal};
 use crate::api::transfer::value;
-use crate::api::writes::{Denied, Resource, create, delete, read};
+use crate::api::writes::{Denied, Resource, create, delete, read, read_all};
 use crate::carry_out::act::{Hands, placed};
 use crate::carry_out::events::enable_restored;
 use crate::carry_out::in_pod;
 use crate::decide::helper::{
-    BACKUPS, DrillVolume, Helper, HelperKind, claim_like, claim_size, listens_to, taken, version, way_to,
+    BACKUPS, DrillVolume, HELPER_LABEL, Helper, HelperKind, claim_like, claim_size, listens_to, taken, version, way_to,
 };
 use crate::decide::operation::replace::files::{FileAction, RESTORE_LABEL, RestorePoint, RestoreVolumes};
 use crate::model::backup::{Backup, Compression, Dump, Method, Origin};
@@ -81,6 +81,7 @@ struct FileStep<'a> {
 impl FileStep<'_> {
     /// Each attempt begins with a new PVC: binary logs must not be applied twice.
     async fn stage(&self, point: &RestorePoint, accounts: Option<Ordinal>) -> Result<(), Denied> {
+        self.has_no_other_pod().await?;
         let (name, place) = (self.volumes.staging(), Place::parse(point.place.clone().into()).map_err(Denied::Refused)?);
         let helper = self.staging_helper(if let Place::Claim(on) = &place { Some(&on.claim) } else { None })?;
         self.hands.helpers(&self.seen.objects.stateful_set, std::slice::from_ref(&helper), self.dry_run).await?;
@@ -208,6 +209,7 @@ impl FileStep<'_> {
 
     /// Minutes may have passed since the check.
     async fn is_still_stopped(&self) -> Result<(), Why> {
+        self.has_no_other_pod().await?;
         let set = &self.seen.objects.stateful_set;
         let now = read(self.hands.api, Resource::StatefulSets, &set.namespace, &set.name).await?;
         if now["metadata"]["generation"] == set.generation {
@@ -215,6 +217,23 @@ impl FileStep<'_> {
         } else {
             Err(Why::Failed("another client changed the StatefulSet".to_owned()))
         }
+    }
+
+    /// A pod outside of the StatefulSet, such as the bootstrap pod of an abandoned recovery, may run a server on the data.
+    async fn has_no_other_pod(&self) -> Result<(), Denied> {
+        let set = &self.seen.objects.stateful_set;
+        let is_data =
+            |volume: &Value| self.volumes.data.values().any(|claim| volume["persistentVolumeClaim"]["claimName"] == *claim);
+        let is_other = |pod: &Value| {
+            let is_ours = pod["metadata"]["name"].as_str().and_then(|name| Ordinal::of_pod(&set.name, name)).is_some()
+                || !pod["metadata"]["labels"][HELPER_LABEL].is_null();
+            let has_ended = matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
+            !is_ours && !has_ended && pod["spec"]["volumes"].as_array().into_iter().flatten().any(is_data)
+        };
+        let other = read_all(self.hands.api, Resource::Pods, &set.namespace).await?.into_iter().find(is_other);
+        other.map_or(Ok(()), |pod| {
+            Err(Denied::Undone(format!("the pod {} mounts a PVC of {}: end it first", pod["metadata"]["name"], set.name)))
+        })
     }
 
     async fn on_each(&self, work: impl AsyncFn(Ordinal, &Store<'_>) -> Result<(), Why>) -> Result<(), Denied> {

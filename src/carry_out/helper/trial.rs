@@ -9,7 +9,7 @@ use crate::decide::helper::{Helper, TrialResult};
 use crate::model::fact::{Fact, Why};
 
 use super::progress::{HelperProgress, has_failed, progress};
-use super::{Helpers, Made, START_LIMIT, unread};
+use super::{CreatedJob, Helpers, START_LIMIT, unread};
 
 /// How long a start program may take to start its server.
 const TRIAL_LIMIT: Duration = Duration::from_secs(60);
@@ -27,7 +27,7 @@ impl Helpers<'_> {
         trial
     }
 
-    async fn watch_trial(&self, made: &Made) -> Result<TrialResult, Why> {
+    async fn watch_trial(&self, made: &CreatedJob) -> Result<TrialResult, Why> {
         let (began, mut ran) = (Instant::now(), None);
         loop {
             let pod = self.pod_of(made).await.map_err(unread)?;

@@ -23,7 +23,7 @@ use crate::model::topology::{Primary, Topology};
 use crate::model::version::Version;
 
 use super::files::{RestorePoint, RestoreVolumes};
-use super::starting::Roles;
+use super::starting::FormerRoles;
 
 /// What is asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl ReplaceRequest {
 pub(super) struct Examined {
     pub range: Range,
     pub volumes: RestoreVolumes,
-    pub roles: Roles,
+    pub roles: FormerRoles,
     pub accounts: Option<Ordinal>,
 }
 
@@ -85,7 +85,7 @@ pub(super) fn examine(
         Ok(Examined {
             range,
             volumes: RestoreVolumes { set: name.clone(), mark: seen.taken.strftime("%Y%m%dt%H%M%S").to_string(), datadir, data },
-            roles: Roles { is_galera, state_uuid: asked.state_uuid, primary, writable },
+            roles: FormerRoles { is_galera, state_uuid: asked.state_uuid, primary, writable },
             accounts: serving.or_else(|| servers().find(|(_, server)| server.galera.is_none()).map(|(ordinal, _)| ordinal)),
         })
     };

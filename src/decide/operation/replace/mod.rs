@@ -37,7 +37,7 @@ use super::undo::reverted;
 
 pub use begin::ReplaceRequest;
 use files::{FileAction, RESTORE_LABEL, RestorePoint, RestoreVolumes};
-use starting::Roles;
+use starting::FormerRoles;
 
 /// The last step that is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -61,7 +61,7 @@ enum Reached {
 pub struct Replacing {
     pub point: RestorePoint,
     volumes: RestoreVolumes,
-    roles: Roles,
+    roles: FormerRoles,
     /// The server whose accounts are kept. `None`: no server responded, so that only the files show the kind of cluster.
     accounts: Option<Ordinal>,
     reached: Reached,
@@ -322,7 +322,7 @@ impl Procedure for Replacing {
     }
 
     fn begins(&mut self, step: &Step, _at: Timestamp) {
-        if self.reached == Reached::Replaced && Roles::starts(step) {
+        if self.reached == Reached::Replaced && FormerRoles::starts(step) {
             self.reached = Reached::Starting;
         }
     }

@@ -29,7 +29,7 @@ const START: &str = "start on the new data";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Roles {
+pub(super) struct FormerRoles {
     pub is_galera: bool,
     /// A new one, so that no volume with old data can join by IST.
     pub state_uuid: Uuid,
@@ -39,7 +39,7 @@ pub(super) struct Roles {
     pub writable: BTreeSet<Ordinal>,
 }
 
-impl Roles {
+impl FormerRoles {
     pub(super) fn starts(step: &Step) -> bool {
         step.id == START
     }

@@ -129,6 +129,9 @@ impl OperationMessages<'_> {
             );
             return Some(Failure::new(kind, text).hint("run the command again in a minute"));
         }
+        if let Denied::Undone(why) = denied {
+            return Some(Failure::new(kind, format!("{why}; nothing was changed")));
+        }
         let why = Why::from(denied.clone());
         let text = format!("the API server would not accept a step of this {}: {why}; nothing was changed", self.goal.verb());
         Some(
