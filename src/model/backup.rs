@@ -132,6 +132,12 @@ pub struct Dump {
 }
 
 impl Dump {
+    /// No backup is empty: some storage reports 0, or no size, for a snapshot.
+    #[must_use]
+    pub fn known_size(&self) -> Option<u64> {
+        (self.size_bytes > 0).then_some(self.size_bytes)
+    }
+
     /// The program that decompresses it; empty: not known.
     #[must_use]
     pub fn packer(&self) -> &'static str {

@@ -45,7 +45,8 @@ pub struct StoredBackup {
     pub databases: Vec<Database>,
     /// `null`, like the checksum: a snapshot, or a file of another program.
     pub compression: Option<&'static str>,
-    pub size_bytes: u64,
+    /// `null`: the storage does not report the size of this snapshot.
+    pub size_bytes: Option<u64>,
     pub sha256: Option<String>,
     /// How long `backup verify --level prepare` took.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -74,6 +75,10 @@ pub struct Restored {
 }
 
 impl StoredBackup {
+    fn size(&self) -> String {
+        self.size_bytes.map_or_else(|| "unknown".to_owned(), |size| Bytes(size).to_string())
+    }
+
     fn cluster(&self) -> Option<String> {
         Some(format!("{}/{}", self.namespace.as_ref()?, self.name.as_ref()?))
     }
@@ -98,7 +103,7 @@ impl StoredBackup {
             gtid: backup.gtid.clone(),
             databases: backup.contents.databases.clone(),
             compression: backup.dump.compression.map(Compression::program),
-            size_bytes: backup.dump.size_bytes,
+            size_bytes: backup.dump.known_size(),
             sha256: backup.dump.sha256.clone(),
         }
     }
@@ -245,7 +250,7 @@ impl Screen for BackupList {
         let row = |listed: &ListedBackup| {
             let backup = &listed.backup;
             let name = backup.file.rsplit('/').next().unwrap_or_default().to_owned();
-            let size = Bytes(backup.size_bytes).to_string();
+            let size = backup.size();
             let names: Vec<&str> = backup.databases.iter().map(|database| database.name.as_str()).collect();
             vec![
                 Span::plain(name),
@@ -314,7 +319,7 @@ impl Screen for StoredBackup {
                 Some(if server.is_some() { self.as_of.clone() } else { format!("{} or earlier", self.as_of) }),
             ),
             ("databases", Label::Plain, listed(&databases, ", ")),
-            ("size", Label::Plain, Some(Bytes(self.size_bytes).to_string())),
+            ("size", Label::Plain, Some(self.size())),
             ("server", Label::Plain, server),
             ("GTID", Label::Plain, Some(self.gtid.clone().unwrap_or_else(|| "not known".to_owned()))),
             ("Galera", Label::Plain, self.galera_position.as_ref().map(|position| format!("at least {position}"))),

@@ -158,7 +158,7 @@ impl<'a> Site<'a> {
             on: matches!(place, Place::Local(_)).then(|| self.process.who.clone()),
             method: backup.method,
             as_of: backup.as_of(),
-            size_bytes: Some(backup.dump.size_bytes),
+            size_bytes: backup.dump.known_size(),
             description: Some(Box::new(backup.without_databases())),
         };
         record_backup(&self.api, &self.target, &self.set.uid, &last).await

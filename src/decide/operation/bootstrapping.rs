@@ -347,16 +347,12 @@ fn take_over(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
 pub(super) fn afterwards(seen: &Snapshot, memo: &Memo) -> Vec<Step> {
     let mut steps = Vec::new();
     if memo.deleted_claims && !seen.objects.stateful_set.deletes_claims_when_scaled {
-        steps.push(restore_when_scaled());
+        steps.push(Step::restore_when_scaled());
     }
     if !memo.recorded {
         steps.push(Step::new("forget the stop", "remove the record of the stop", Action::Forget));
     }
     steps
-}
-
-pub(super) fn restore_when_scaled() -> Step {
-    Step::new("restore whenScaled", "set whenScaled to Delete again, as it was before", Action::WhenScaled { delete: true })
 }
 
 /// After a second cluster was stopped, the operation continues only when the user resumes it.

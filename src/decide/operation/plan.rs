@@ -133,6 +133,21 @@ impl Step {
         Self { undo, ..Self::new(id, say, Action::Range { from, to }) }
     }
 
+    /// Before pods are stopped (safety B2).
+    #[must_use]
+    pub fn retain_claims() -> Self {
+        let say = "set whenScaled to Retain: otherwise Kubernetes deletes the PVCs of stopped pods";
+        Self {
+            undo: Some(Action::WhenScaled { delete: true }),
+            ..Self::new("keep the volumes", say, Action::WhenScaled { delete: false })
+        }
+    }
+
+    #[must_use]
+    pub fn restore_when_scaled() -> Self {
+        Self::new("restore whenScaled", "set whenScaled to Delete again, as it was before", Action::WhenScaled { delete: true })
+    }
+
     #[must_use]
     pub fn reverting(self) -> Self {
         Self { reverts: true, ..self }

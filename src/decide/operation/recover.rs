@@ -258,9 +258,7 @@ fn looking(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
         steps.extend(trial::step(seen, memo, any, std::iter::empty()));
     }
     if set.deletes_claims_when_scaled {
-        let undo = Some(Action::WhenScaled { delete: true });
-        let say = "set whenScaled to Retain: otherwise Kubernetes deletes the PVCs of stopped pods";
-        steps.push(Step { undo, ..Step::new("keep the volumes", say, Action::WhenScaled { delete: false }) });
+        steps.push(Step::retain_claims());
     }
     if now.replicas > 0 {
         let say = "set replicas to 0: no member serves clients, and no server may start during the next steps";

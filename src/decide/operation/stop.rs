@@ -138,9 +138,7 @@ fn forecast(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Ra
         steps.extend(trial::step(seen, memo, bootstrap_node.ordinal, now.ordinals()));
     }
     if seen.objects.stateful_set.deletes_claims_when_scaled {
-        let undo = Some(Action::WhenScaled { delete: true });
-        let say = "set whenScaled to Retain: otherwise Kubernetes deletes the PVCs of stopped pods";
-        steps.push(Step { undo, ..Step::new("keep the volumes", say, Action::WhenScaled { delete: false }) });
+        steps.push(Step::retain_claims());
     }
     steps.extend(unread(memo, now).collect::<Vec<_>>().into_iter().rev().map(|ordinal| read(seen, bootstrap_node, ordinal)));
     for left in (0..now.replicas).rev() {

@@ -45,10 +45,7 @@ pub fn reverted(seen: &Snapshot, memo: &Memo, begun: &[Begun], stops: bool) -> D
 /// Restores `whenScaled` if this operation has changed it.
 pub fn retained(seen: &Snapshot, begun: &[Begun]) -> Option<Step> {
     let changed = begun.iter().any(|step| step.act == Action::WhenScaled { delete: false });
-    (changed && !seen.objects.stateful_set.deletes_claims_when_scaled).then(|| {
-        let say = "set whenScaled to Delete again, as it was before";
-        Step::new("restore whenScaled", say, Action::WhenScaled { delete: true })
-    })
+    (changed && !seen.objects.stateful_set.deletes_claims_when_scaled).then(Step::restore_when_scaled)
 }
 
 /// The settings of the operator are restored last, because it acts at once.

@@ -36,7 +36,7 @@ use super::trial;
 use super::undo::reverted;
 
 pub use begin::ReplaceRequest;
-use files::{FileAction, RESTORE_LABEL, RestorePoint, RestoreVolumes};
+use files::{FileAction, RestorePoint, RestoreVolumes};
 use starting::FormerRoles;
 
 /// The last step that is complete.
@@ -110,7 +110,7 @@ impl Replacing {
         let words = |line: String| line.split(' ').map(str::to_owned).collect();
         let back =
             self.newest.map(|newest| format!("restore {} --method physical --from {}", self.volumes.set, self.old_data(newest)));
-        let delete = NextCommand::Kubectl(words(format!("delete pvc -l {}", self.selector())));
+        let delete = NextCommand::Kubectl(words(format!("delete pvc {}", self.archive_claims().join(" "))));
         back.map(|line| NextCommand::Plugin(words(line))).into_iter().chain([delete]).collect()
     }
 
@@ -118,8 +118,8 @@ impl Replacing {
         format!("pvc/{}/{}", self.volumes.archive(ordinal), archive_name(1))
     }
 
-    fn selector(&self) -> String {
-        format!("{RESTORE_LABEL}={}", self.volumes.mark)
+    fn archive_claims(&self) -> Vec<String> {
+        self.volumes.data.keys().map(|ordinal| self.volumes.archive(*ordinal)).collect()
     }
 
     fn step(&self, id: &str, say: impl Into<String>, action: FileAction) -> Step {
@@ -145,16 +145,14 @@ impl Replacing {
             ));
         }
         if self.reached < Reached::Reserved {
-            let claims: Vec<String> = self.volumes.data.keys().map(|ordinal| self.volumes.archive(*ordinal)).collect();
             steps.push(self.step(
                 "create PVCs",
-                format!("create a PVC for the old data of each server: {}", claims.join(", ")),
+                format!("create a PVC for the old data of each server: {}", self.archive_claims().join(", ")),
                 FileAction::Reserve { is_kind_known: self.roles.is_galera || self.roles.primary.is_some() },
             ));
         }
         if seen.objects.stateful_set.deletes_claims_when_scaled {
-            let say = "set whenScaled to Retain: otherwise Kubernetes deletes the PVCs of stopped pods";
-            steps.push(Step::new("keep the volumes", say, Action::WhenScaled { delete: false }));
+            steps.push(Step::retain_claims());
         }
         steps
     }
@@ -300,7 +298,11 @@ impl Procedure for Replacing {
     /// Where the old data is.
     fn remarks(&self, _seen: &Snapshot) -> Vec<String> {
         if self.archives == 0 {
-            return vec![format!("The PVCs of this restore have the label {}.", self.selector())];
+            return vec![format!(
+                "This restore may have created the PVCs {}, {}.",
+                self.volumes.staging(),
+                self.archive_claims().join(", ")
+            )];
         }
         let places: Vec<String> = self.volumes.data.keys().map(|ordinal| self.old_data(*ordinal)).collect();
         let old = match self.newest {

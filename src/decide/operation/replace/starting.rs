@@ -7,9 +7,7 @@ use uuid::Uuid;
 
 use crate::decide::operation::action::{Action, Range};
 use crate::decide::operation::alone::is_alone;
-use crate::decide::operation::bootstrapping::{
-    afterwards, begin_again, bootstrapping, onward, restore_when_scaled, second_cluster,
-};
+use crate::decide::operation::bootstrapping::{afterwards, begin_again, bootstrapping, onward, second_cluster};
 use crate::decide::operation::formation::{Formation, lead_to, make_writable, server};
 use crate::decide::operation::gates::{JOIN, wait};
 use crate::decide::operation::memo::{Memo, Recovery};
@@ -145,7 +143,7 @@ impl FormerRoles {
 
 /// The last steps, as they will be when `whenScaled` is Retain.
 fn restoring_fields(seen: &Snapshot, memo: &Memo) -> Vec<Step> {
-    if seen.objects.stateful_set.deletes_claims_when_scaled { vec![restore_when_scaled()] } else { afterwards(seen, memo) }
+    if seen.objects.stateful_set.deletes_claims_when_scaled { vec![Step::restore_when_scaled()] } else { afterwards(seen, memo) }
 }
 
 /// The state files that were read are replaced. A single member still requires their directory.
