@@ -66,16 +66,7 @@ fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Ex
         Verb::Galera(GaleraArgs { verb: GaleraVerb::Bootstrap(args) }) => {
             commands::operation::bootstrap(request, args, process, printer)
         }
-        Verb::Stop(args) => commands::operation::stop(request, args, process, printer),
-        Verb::Suspend(args) => commands::operation::suspend(request, args, process, printer),
-        Verb::Unsuspend(args) => commands::operation::unsuspend(request, args, process, printer),
-        Verb::Start(args) => commands::operation::start(request, args, process, printer),
-        Verb::Upgrade(args) => commands::operation::upgrade(request, args, process, printer),
-        Verb::Restart(args) => commands::operation::restart(request, args, process, printer),
-        Verb::Failover(args) => commands::operation::failover(request, args, process, printer),
-        Verb::Switchover(args) => commands::operation::switchover(request, args, process, printer),
-        Verb::Scale(args) => commands::operation::scale(request, args, process, printer),
-        Verb::Rebuild(args) => commands::operation::rebuild(request, args, process, printer),
+        Verb::Change(verb) => commands::operation::change(request, verb, process, printer),
         Verb::Pvc(Pvc { verb: PvcVerb::List(args) }) => commands::pvc::list(request, args, process, printer),
         Verb::Pvc(Pvc { verb: PvcVerb::Prune(args) }) => commands::pvc::prune(request, args, process, printer),
         Verb::Pvc(Pvc { verb: PvcVerb::Expand(args) }) => commands::pvc::expand(request, args, process, printer),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::api::Api;
 use crate::api::objects::list_config_maps;
 use crate::api::writes::{Denied, Resource, create, merge, read};
-use crate::decide::operation::journal::{Holder, Journal, Operation, Past};
+use crate::decide::operation::journal::{Holder, Journal, Operation, Outcome, Past};
 use crate::decide::operation::stopped::Stopped;
 use crate::decide::operation::task;
 use crate::failure::{Failure, Kind};
@@ -38,6 +38,8 @@ pub struct Held<'a> {
     /// `None`: there is no ConfigMap yet.
     version: Option<String>,
     pub journal: Journal,
+    /// The operation before the last write, which may have ended it.
+    previous: Option<Operation>,
     written: (Instant, jiff::Timestamp),
 }
 
@@ -62,7 +64,17 @@ impl<'a> Held<'a> {
         patience: Duration,
     ) -> Result<Self, Failure> {
         let (version, journal) = load(api, target).await.map_err(|denied| failure(denied, target))?;
-        Ok(Self { api, target, clock, holder, patience, version, journal, written: (Instant::now(), clock.now()) })
+        Ok(Self {
+            api,
+            target,
+            clock,
+            holder,
+            patience,
+            version,
+            journal,
+            previous: None,
+            written: (Instant::now(), clock.now()),
+        })
     }
 
     /// Reads it again.
@@ -99,6 +111,7 @@ impl<'a> Held<'a> {
     /// [`Unwritten`].
     pub async fn write(&mut self, change: impl Fn(&mut Journal)) -> Result<(), Unwritten> {
         let (began, now) = (Instant::now(), self.clock.now());
+        self.previous.clone_from(&self.journal.current);
         loop {
             // The same value in every attempt, so that a write whose response was lost is recognized.
             let mut next = self.journal.clone();
@@ -137,6 +150,21 @@ impl<'a> Held<'a> {
             }
             tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// Moves the operation to the history.
+    ///
+    /// # Errors
+    /// [`Unwritten`].
+    pub async fn end(&mut self, outcome: Outcome) -> Result<(), Unwritten> {
+        let (who, now) = (self.holder.who.clone(), self.now());
+        self.write(|journal| journal.end(outcome, &who, now)).await
+    }
+
+    /// The current operation, or the one that this program has just ended.
+    #[must_use]
+    pub fn operation(&self) -> Option<&Operation> {
+        self.journal.current.as_ref().or(self.previous.as_ref())
     }
 
     /// Asks the holder of the operation to stop after the current step. The heartbeat is not changed.

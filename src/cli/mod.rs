@@ -66,32 +66,8 @@ pub enum Verb {
     CanStop(CanStopArgs),
     Sql(Sql),
     Galera(GaleraArgs),
-    /// Stop a Galera cluster, one member at a time
-    ///
-    /// Stops the highest ordinal first, and the next member only when all others are Synced. No data is lost. The database is down until
-    /// `start`.
-    Stop(operation::Whole),
-    /// Start a Galera cluster that was stopped with `stop`
-    ///
-    /// Bootstraps the cluster from the member that stopped last, in a separate pod, and lets the others join. Then the StatefulSet starts
-    /// that member as well.
-    Start(operation::Whole),
-    /// Pause mariadb-operator for a cluster
-    ///
-    /// Until `unsuspend`, the operator does no failover, recovery, rollout or physical backup, and does not update the status of its
-    /// object. The servers keep running. The command ends when the operator has finished its current work and confirms the suspension.
-    Suspend(operation::Whole),
-    /// Resume mariadb-operator for a cluster
-    ///
-    /// Refuses if the operator would do harm at once: a stopped cluster, no primary component, another number of pods than its object
-    /// says, a forced bootstrap or its file left over. The command ends when the operator reports that the cluster is ready.
-    Unsuspend(operation::Whole),
-    Upgrade(operation::UpgradeArgs),
-    Restart(operation::RestartArgs),
-    Switchover(operation::SwitchoverArgs),
-    Failover(operation::Failover),
-    Scale(operation::ScaleArgs),
-    Rebuild(operation::RebuildArgs),
+    #[command(flatten)]
+    Change(operation::ChangeVerb),
     Backup(backup::BackupArgs),
     Restore(operation::Restore),
     VerifyData(VerifyData),

@@ -13,6 +13,37 @@ use super::write::Write;
 use crate::model::place::Place;
 use crate::model::target_name::TargetName;
 
+// Commands that begin an operation.
+#[derive(Subcommand, Clone, Debug)]
+pub enum ChangeVerb {
+    /// Stop a Galera cluster, one member at a time
+    ///
+    /// Stops the highest ordinal first, and the next member only when all others are Synced. No data is lost. The database is down until
+    /// `start`.
+    Stop(Whole),
+    /// Start a Galera cluster that was stopped with `stop`
+    ///
+    /// Bootstraps the cluster from the member that stopped last, in a separate pod, and lets the others join. Then the StatefulSet starts
+    /// that member as well.
+    Start(Whole),
+    /// Pause mariadb-operator for a cluster
+    ///
+    /// Until `unsuspend`, the operator does no failover, recovery, rollout or physical backup, and does not update the status of its
+    /// object. The servers keep running. The command ends when the operator has finished its current work and confirms the suspension.
+    Suspend(Whole),
+    /// Resume mariadb-operator for a cluster
+    ///
+    /// Refuses if the operator would do harm at once: a stopped cluster, no primary component, another number of pods than its object
+    /// says, a forced bootstrap or its file left over. The command ends when the operator reports that the cluster is ready.
+    Unsuspend(Whole),
+    Upgrade(UpgradeArgs),
+    Restart(RestartArgs),
+    Switchover(SwitchoverArgs),
+    Failover(Failover),
+    Scale(ScaleArgs),
+    Rebuild(RebuildArgs),
+}
+
 /// A command on a whole cluster.
 #[derive(Args, Clone, Debug)]
 pub struct Whole {

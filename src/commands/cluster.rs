@@ -3,8 +3,10 @@
 use crate::api::Api;
 use crate::api::deployments::instead_of;
 use crate::api::objects::{Scope, list_stateful_sets};
-use crate::failure::{Failure, Kind};
-use crate::model::names::Target;
+use crate::failure::{Exit, Failure, Kind};
+use crate::model::names::{Ordinal, Target};
+use crate::model::target_name::TargetName;
+use crate::output::Printer;
 use crate::output::prompt::{can_choose, choose};
 use crate::process::Terminal;
 
@@ -36,4 +38,26 @@ pub async fn target(api: &Api, named: Option<String>, terminal: Terminal) -> Res
         }
     };
     Ok(Target { name: names.swap_remove(index), namespace })
+}
+
+/// The cluster that a command changes; `--yes` requires its name.
+pub async fn changed_target(api: &Api, named: Option<&TargetName>, yes: bool, terminal: Terminal) -> Result<Target, Failure> {
+    // A cluster from a list would not have been confirmed.
+    let terminal = if yes { Terminal::default() } else { terminal };
+    let found = target(api, named.map(|target| target.name().to_owned()), terminal).await?;
+    if yes && named.is_none() {
+        return Err(Failure::new(Kind::Usage, "-y requires the name of the cluster".to_owned())
+            .hint(format!("the only one is {}", found.name)));
+    }
+    Ok(found)
+}
+
+/// The set and the ordinal in the name of a pod.
+pub fn member(pod: &str) -> Option<(&str, Ordinal)> {
+    pod.rsplit_once('-').and_then(|(set, _)| Some((set, Ordinal::of_pod(set, pod)?)))
+}
+
+pub fn no_member(pod: &str, printer: &mut Printer) -> Exit {
+    let text = format!("{pod} is no pod of a StatefulSet: their names end in a number");
+    printer.fail(&Failure::new(Kind::Usage, text))
 }

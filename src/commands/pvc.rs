@@ -30,7 +30,7 @@ use crate::output::prompt::{Asker, Confirmation};
 use crate::output::volumes::{VolumeChange, VolumeList, helper_question};
 use crate::process::{Process, Terminal, limited, run_async, until_interrupted};
 
-use super::operation;
+use super::cluster::changed_target;
 
 /// Prints messages, and asks questions.
 struct PvcConsole<'a> {
@@ -232,7 +232,7 @@ fn shown(
 
 /// The cluster, after a check that it is of the kind in its name.
 async fn target(api: &Api, named: Option<&TargetName>, yes: bool, depth: Depth, terminal: Terminal) -> Result<Target, Failure> {
-    let target = operation::target(api, named, yes, terminal).await?;
+    let target = changed_target(api, named, yes, terminal).await?;
     if let Some(name @ TargetName::MariaDb(_)) = named {
         Box::pin(observe::named(api, name, Depth { exec: false, ..depth })).await?;
     }

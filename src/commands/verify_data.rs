@@ -18,7 +18,7 @@ use crate::output::Printer;
 use crate::output::verified::Verified;
 use crate::process::{Process, limited, run_async};
 
-use super::operation;
+use super::cluster::changed_target;
 
 /// Between two lines about the progress.
 const OFTEN: Duration = Duration::from_secs(10);
@@ -28,7 +28,7 @@ pub fn run(request: &Request, args: &VerifyData, process: &Process, printer: &mu
     let work = async {
         let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
         let api = with_password(api, request.password_from.as_ref(), false).await?;
-        let target = operation::target(&api, args.target.as_ref(), false, process.terminal).await?;
+        let target = changed_target(&api, args.target.as_ref(), false, process.terminal).await?;
         let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
         let seen = observe::cluster(&api, &target, depth).await?;
         let comparing = Box::pin(comparing(&api, &seen, args, printer));

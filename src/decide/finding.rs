@@ -90,14 +90,14 @@ impl Finding {
     /// The `kubectl` command to run next, its arguments separated by blanks.
     #[must_use]
     pub fn kubectl(mut self, arguments: &str) -> Self {
-        self.next.push(NextCommand::Kubectl(arguments.split(' ').map(str::to_owned).collect()));
+        self.next.push(NextCommand::kubectl(arguments));
         self
     }
 
     /// The `kubectl mariadb` command to run next, its arguments separated by blanks.
     #[must_use]
     pub fn plugin(mut self, arguments: &str) -> Self {
-        self.next.push(NextCommand::Plugin(arguments.split(' ').map(str::to_owned).collect()));
+        self.next.push(NextCommand::plugin(arguments));
         self
     }
 }
@@ -119,6 +119,18 @@ pub enum NextCommand {
 }
 
 impl NextCommand {
+    /// A `kubectl mariadb` command, its arguments separated by blanks.
+    #[must_use]
+    pub fn plugin(arguments: &str) -> Self {
+        Self::Plugin(arguments.split(' ').map(str::to_owned).collect())
+    }
+
+    /// A `kubectl` command, its arguments separated by blanks.
+    #[must_use]
+    pub fn kubectl(arguments: &str) -> Self {
+        Self::Kubectl(arguments.split(' ').map(str::to_owned).collect())
+    }
+
     /// `sql --write` on one pod of a cluster.
     #[must_use]
     pub fn write(cluster: &str, pod: &str, statement: &str) -> Self {

@@ -8,18 +8,14 @@ mod switch;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::decide::operation::abort::{forward, undo};
-use crate::decide::operation::action::{Action, Checks};
+use crate::decide::operation::action::Checks;
 use crate::decide::operation::bootstrap::bootstrap_name;
-use crate::decide::operation::decide;
-use crate::decide::operation::gates::is_joining;
 use crate::decide::operation::journal::{Operation, Outcome};
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
-use crate::decide::operation::primary_move::{AWAITED, needs_logs};
+use crate::decide::operation::primary_move::needs_logs;
 use crate::decide::operation::task::Task;
 use crate::failure::{Failure, Kind};
 use crate::model::fact::Why;
@@ -30,7 +26,7 @@ use crate::process::Pace;
 
 use super::journal::Held;
 use super::server::READ_ONLY_DELAY;
-use progress::{Conclusion, StepProgress, apart};
+use progress::{Conclusion, StepProgress};
 use steps::{ATTEMPTS, begin, leave, unwritten};
 
 /// Progress of an operation.
@@ -58,8 +54,6 @@ pub enum OperationEnd {
         seen: Box<Snapshot>,
         /// Additional messages for the user.
         remarks: Vec<String>,
-        /// What the operation had noted by then.
-        task: Option<Box<Task>>,
     },
     /// Between two steps, on request.
     Stopped {
@@ -109,20 +103,6 @@ pub async fn check(api: &Api, target: &Target, depth: Depth, bootstrap_node: Opt
     Ok(seen)
 }
 
-/// What the operation in the journal requires next.
-///
-/// # Errors
-/// A required fact is not known.
-pub fn next(operation: &Operation, seen: &Snapshot) -> Result<Decision, Why> {
-    if operation.aborting {
-        return Ok(undo(seen, operation));
-    }
-    Ok(match decide(operation.goal, &operation.task, seen, &operation.memo)? {
-        Decision::Refuse(refusal) => Decision::Refuse(forward(seen, operation, refusal)),
-        decision => decision,
-    })
-}
-
 impl Run<'_> {
     /// Carries out the operation in `held`, as far as possible.
     pub async fn carry_out(&self, held: &mut Held<'_>, tell: &mut dyn FnMut(&OperationEvent<'_>)) -> OperationEnd {
@@ -155,9 +135,8 @@ impl Run<'_> {
             progress.told = true;
             tell(&OperationEvent::WillStop);
         }
-        let by_positions = operation.goal.is_proven_by_positions(&seen);
-        let apart = if by_positions || progress.joined { Duration::ZERO } else { apart(&seen, self.pace.settle) };
-        match next(&operation, &seen) {
+        let apart = self.apart(operation.checks_of_cluster(&seen, progress.joined));
+        match operation.next(&seen) {
             Err(why) => self.unknown(held, progress, &seen, &why, tell).await,
             Ok(Decision::Wait { why, limit }) => {
                 progress.blind = None;
@@ -168,7 +147,7 @@ impl Run<'_> {
             }
             Ok(Decision::Refuse(refusal)) if progress.agrees(Conclusion::Refuse(refusal.rule), Duration::ZERO) => {
                 let refusal = refusal.because(self.give_back(held).await?);
-                Err(self.refused(held, &operation, refusal, seen.taken).await)
+                Err(self.refused(held, &operation, refusal).await)
             }
             Ok(Decision::Done | Decision::Refuse(_)) => Ok(()),
             Ok(Decision::Go(plan)) => Box::pin(self.go(held, progress, &operation, &seen, &plan, tell)).await,
@@ -195,8 +174,7 @@ impl Run<'_> {
         }
         let last = operation.begun.last().map(|begun| begun.id.clone());
         let stop = self.interrupts.get() > 0 || operation.stop_asked;
-        let nature = step.act.nature();
-        let at_once = step.emergency || nature.awaited;
+        let at_once = step.emergency || step.act.nature().awaited;
         if stop && !at_once && last.as_ref() != Some(&step.id) {
             self.give_back(held).await?;
             return Err(leave(held, OperationEnd::Stopped { after: last }).await);
@@ -205,21 +183,13 @@ impl Run<'_> {
             let why = format!("the step \"{}\" was not started", step.say);
             return Err(self.timed_out(held, &why).await);
         }
-        let joins = operation.goal.bootstraps() && step.act.only_starts();
-        let at_once = joins
-            || (progress.joined && step.act.completes())
-            || nature.checks != Checks::Apart
-            || operation.goal.is_proven_by_positions(seen);
-        let settle = if at_once { Duration::ZERO } else { apart(seen, self.pace.settle) };
-        let is_still = operation.goal.bootstraps() && seen.is_still();
-        let is_certain = is_still || step.emergency || nature.checks == Checks::One || operation.goal.is_urgent();
-        if !is_certain && !progress.agrees(Conclusion::Step(step.id.clone()), settle) {
+        let checks = operation.checks_before(step, seen, progress.joined);
+        if checks != Checks::One && !progress.agrees(Conclusion::Step(step.id.clone()), self.apart(checks)) {
             progress.first.get_or_insert_with(|| Box::new(seen.clone()));
             return Ok(());
         }
         if let Some(Err(why)) = progress.first.as_ref().map(|first| operation.confirmed(first, seen)) {
-            let moves = operation.task.own().is_some_and(|own| own.primary_move().is_some());
-            let too_long = moves && progress.since.elapsed() >= AWAITED;
+            let too_long = operation.confirmation_limit().is_some_and(|limit| progress.since.elapsed() >= limit);
             return self.wait(held, progress, seen, &why, too_long, tell).await;
         }
         match plan.steps.iter().take_while(|step| step.act.is_independent()).count() {
@@ -274,6 +244,11 @@ impl Run<'_> {
         }
     }
 
+    /// How long the checks must have the same result.
+    fn apart(&self, checks: Checks) -> Duration {
+        if checks == Checks::Apart { self.pace.settle } else { Duration::ZERO }
+    }
+
     fn is_late(&self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
     }
@@ -301,10 +276,7 @@ impl Run<'_> {
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         progress.disagrees();
-        let starts = |operation: &Operation| {
-            operation.goal.bootstraps() && operation.begun.last().is_some_and(|last| last.act.only_starts())
-        };
-        progress.joined = held.journal.current.as_ref().is_some_and(starts) && is_joining(seen);
+        progress.joined = held.journal.current.as_ref().is_some_and(|operation| operation.awaits_joiner(seen));
         if progress.waiting_for != why {
             why.clone_into(&mut progress.waiting_for);
             tell(&OperationEvent::Waits { why });
@@ -339,9 +311,7 @@ impl Run<'_> {
             let Ok(seen) = check(self.api, self.target, self.depth, None).await else { break };
             let steps = operation.called_off(&seen);
             closed = operation.left_closed(&seen);
-            // A statement whose response was lost may still wait for a locked table.
-            let closing = matches!(operation.begun.last(), Some(last) if !last.done && matches!(last.act, Action::MakeReadOnly { .. } | Action::Seal { .. }));
-            let awaited = closing && began.elapsed() < READ_ONLY_DELAY.min(self.pace.patience);
+            let awaited = operation.may_become_read_only() && began.elapsed() < READ_ONLY_DELAY.min(self.pace.patience);
             if (steps.is_empty() && !awaited) || attempts == ATTEMPTS {
                 break;
             }
@@ -368,12 +338,11 @@ impl Run<'_> {
     }
 
     /// Ends the operation if nothing was changed: there is nothing to resume or to abort.
-    async fn refused(&self, held: &mut Held<'_>, operation: &Operation, refusal: Refusal, at: Timestamp) -> OperationEnd {
+    async fn refused(&self, held: &mut Held<'_>, operation: &Operation, refusal: Refusal) -> OperationEnd {
         if !operation.has_changed_nothing() {
             return leave(held, OperationEnd::Refused(refusal)).await;
         }
-        let who = held.holder().who.clone();
-        match held.write(|journal| journal.end(Outcome::Refused, &who, at)).await {
+        match held.end(Outcome::Refused).await {
             Ok(()) => OperationEnd::Refused(refusal),
             Err(why) => unwritten(why),
         }

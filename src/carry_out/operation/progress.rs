@@ -16,8 +16,7 @@ pub(super) struct StepProgress {
     pub attempts: (String, u32),
     /// Since when the cluster could not be read, or a required fact was unknown.
     pub blind: Option<Instant>,
-    /// At the last check, a member that the last step started was on its way to Synced. When all are Synced now, a message has just reached
-    /// every member, so none is partitioned: two checks some seconds apart would show the same.
+    /// The last wait was for a joiner.
     pub joined: bool,
     /// Whether the user was told that it will stop.
     pub told: bool,
@@ -62,11 +61,4 @@ impl StepProgress {
         self.attempts = (step.to_owned(), if other { 1 } else { self.attempts.1 + 1 });
         other
     }
-}
-
-/// How long the same result is required before it counts. For 6.3 s after a network partition begins, servers on both sides report that all
-/// is well (safety G1). A single server cannot be partitioned.
-pub(super) fn apart(seen: &Snapshot, settle: Duration) -> Duration {
-    let answering = seen.members.values().filter(|member| member.server.known().is_ok()).count();
-    if answering > 1 { settle } else { Duration::ZERO }
 }

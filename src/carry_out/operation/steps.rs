@@ -9,13 +9,12 @@ use crate::api::writes::Denied;
 use crate::carry_out::act::Hands;
 use crate::carry_out::helper::Helpers;
 use crate::carry_out::journal::{Held, Unwritten};
-use crate::decide::operation::action::{Action, Checks, PrimaryMove};
+use crate::decide::operation::action::{Action, Checks};
 use crate::decide::operation::journal::{Journal, Outcome};
 use crate::decide::operation::learned::Learned;
 use crate::decide::operation::plan::{Plan, Step};
 use crate::failure::{Failure, Kind};
 use crate::model::fact::Why;
-use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::progress::StepProgress;
@@ -23,8 +22,6 @@ use super::{OperationEnd, OperationEvent, Run};
 
 /// The maximum number of attempts for a step that fails. The cluster is checked before each of them.
 pub(super) const ATTEMPTS: u32 = 5;
-/// The maximum number of attempts to read a data directory, before it counts as unread. Each may take a minute.
-const READ_ATTEMPTS: u32 = 3;
 
 impl Run<'_> {
     pub(super) async fn step(
@@ -36,7 +33,7 @@ impl Run<'_> {
         step: &Step,
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        let at_once = moved_at_once(held, seen, plan, step);
+        let at_once = held.journal.current.as_ref().and_then(|operation| operation.moved_at_once(seen, plan, step)).cloned();
         if !self.open(held, progress, seen, (plan, 1), tell).await? {
             return Ok(());
         }
@@ -51,11 +48,8 @@ impl Run<'_> {
             }
         };
         progress.since = Instant::now();
-        let elects = held.journal.current.as_ref().is_some_and(|operation| operation.goal.elects());
-        let acted = match acted {
-            Ok(learned) if !elects || progress.attempts.1 < READ_ATTEMPTS => all_read(learned),
-            other => other,
-        };
+        let accepts_unread = held.journal.current.as_ref().is_some_and(|operation| operation.accepts_unread(progress.attempts.1));
+        let acted = if accepts_unread { acted } else { acted.and_then(all_read) };
         match acted {
             Ok(learned) => self.acted(held, seen, step, &learned).await,
             Err(denied) => self.denied(held, progress, step, denied, tell).await,
@@ -144,11 +138,7 @@ impl Run<'_> {
         let again = match &denied {
             Denied::Forbidden(_) => false,
             // During each attempt, clients wait with it for the locked table.
-            Denied::Refused(words)
-                if matches!(step.act, Action::MakeReadOnly { .. } | Action::Seal { .. }) && words.starts_with(LOCKED) =>
-            {
-                false
-            }
+            Denied::Refused(words) if step.act.waits_for_locks() && words.starts_with(LOCKED) => false,
             Denied::Refused(_) | Denied::Undone(_) => step.act.nature().repeatable,
             Denied::Gone | Denied::Changed | Denied::Exists | Denied::Lost(_) | Denied::Busy(_) => true,
         };
@@ -169,46 +159,22 @@ impl Run<'_> {
         if !begun.clone().all(|begun| !begun.act.nature().changes || (undone && begun.id == step.id)) {
             return Err(leave(held, OperationEnd::Failed(failure)).await);
         }
-        let (who, at) = (held.holder().who.clone(), held.now());
-        held.write(|journal| journal.end(Outcome::Refused, &who, at)).await.map_err(unwritten)?;
+        held.end(Outcome::Refused).await.map_err(unwritten)?;
         Err(OperationEnd::Failed(failure))
     }
 
     pub(super) async fn done(&self, held: &mut Held<'_>, aborted: bool, seen: Snapshot) -> OperationEnd {
-        let (who, at) = (held.holder().who.clone(), seen.taken);
         if held.journal.current.as_ref().is_some_and(|operation| operation.goal.bootstraps()) {
             let helpers = Helpers::new(self.api, &self.target.namespace, self.depth.clock, self.pace.check);
             helpers.outlive(&self.target.name).await;
         }
         let outcome = if aborted { Outcome::Aborted } else { Outcome::Done };
         let remarks = held.journal.current.as_ref().map_or_else(Vec::new, |operation| operation.remarks(&seen));
-        let task = held.journal.current.as_ref().map(|operation| Box::new(operation.task.clone()));
-        match held.write(|journal| journal.end(outcome, &who, at)).await {
-            Ok(()) => OperationEnd::Done { seen: Box::new(seen), remarks, task },
+        match held.end(outcome).await {
+            Ok(()) => OperationEnd::Done { seen: Box::new(seen), remarks },
             Err(why) => unwritten(why),
         }
     }
-}
-
-/// The switchover, if no client can write from this step on until another server is promoted.
-fn moved_at_once(held: &Held<'_>, seen: &Snapshot, plan: &Plan, step: &Step) -> Option<PrimaryMove> {
-    let operation = held.journal.current.as_ref().filter(|operation| !operation.aborting)?;
-    let begins = |primary_move: &&PrimaryMove| match step.act {
-        Action::MakeReadOnly { ordinal } | Action::Fence { ordinal } => ordinal == primary_move.from,
-        // A promotion that was interrupted may have ended the replication already: it is only repeated.
-        Action::Lead { .. } | Action::Promote { .. } => {
-            operation.goal.is_urgent() && !primary_move.promoting && !responds(seen, primary_move.from)
-        }
-        _ => false,
-    };
-    let primary_move = operation.task.own()?.primary_move().filter(begins)?;
-    let promotes =
-        plan.steps.iter().any(|step| matches!(step.act, Action::Promote { ordinal, .. } if ordinal == primary_move.to));
-    promotes.then(|| primary_move.clone())
-}
-
-pub(super) fn responds(seen: &Snapshot, ordinal: Ordinal) -> bool {
-    seen.members.get(&ordinal).is_some_and(|member| member.server.known().is_ok())
 }
 
 /// The results, if every file could be read.

@@ -30,7 +30,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::source::upstream;
 use crate::observe::activity::long_statements;
 
-use super::steps::{begin, responds, unwritten};
+use super::steps::{begin, unwritten};
 use super::{OperationEnd, OperationEvent, Run};
 
 /// How long the other servers may take to apply the rest, and to connect to the new primary.
@@ -98,7 +98,7 @@ impl Run<'_> {
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<Result<Learned, Denied>, OperationEnd> {
         let hands = self.hands(held);
-        let responds = |ordinal: Ordinal| ordinal != primary_move.from && responds(seen, ordinal);
+        let responds = |ordinal: Ordinal| ordinal != primary_move.from && server(seen, ordinal).is_some();
         let fence = plan.steps.first().filter(|step| matches!(step.act, Action::Fence { .. }));
         let fencing = async {
             match fence {

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use crate::api::Api;
 use crate::carry_out::journal::{Held, Unwritten};
-use crate::carry_out::prepare::{held_by, unfinished};
 use crate::decide::operation::journal::{Holder, Outcome};
 use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::resumption::{held_by, unfinished};
 use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::volumes as rules;
 use crate::failure::Failure;

@@ -7,7 +7,7 @@ use crate::carry_out::backup::errant::save;
 use crate::carry_out::prepare::unseen;
 use crate::cli::Request;
 use crate::cli::backup::SaveErrant;
-use crate::commands::operation::{member, no_member};
+use crate::commands::cluster::{member, no_member};
 use crate::decide::errant::{self, primary_for};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::Why;

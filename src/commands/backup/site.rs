@@ -17,7 +17,7 @@ use crate::carry_out::journal::record_backup;
 use crate::carry_out::prepare::whole_set;
 use crate::cli::Request;
 use crate::cli::backup::Beside;
-use crate::commands::operation;
+use crate::commands::cluster::changed_target;
 use crate::decide::helper::{DrillVolume, Helper, Template, claim_like, claim_size};
 use crate::failure::{Failure, Kind};
 use crate::model::backup::{Backup, LastBackup};
@@ -56,7 +56,7 @@ impl<'a> Site<'a> {
             (None, Some(name)) if get_stateful_set(&api, api.namespace(), name).await.is_ok() => {
                 Target { namespace: api.namespace().to_owned(), name: name.to_owned() }
             }
-            (like, _) => operation::target(&api, like, false, process.terminal).await?,
+            (like, _) => changed_target(&api, like, false, process.terminal).await?,
         };
         Self::of(api, target, process).await
     }
@@ -65,7 +65,7 @@ impl<'a> Site<'a> {
     pub(super) async fn any(request: &Request, like: Option<&TargetName>, process: &'a Process) -> Result<Self, Failure> {
         let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
         let target = match like {
-            Some(_) => operation::target(&api, like, false, process.terminal).await?,
+            Some(_) => changed_target(&api, like, false, process.terminal).await?,
             None => {
                 let sets = list_stateful_sets(&api, Scope::Namespace(api.namespace()), None).await?;
                 let set = sets.into_iter().next().ok_or_else(|| {

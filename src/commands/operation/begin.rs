@@ -1,26 +1,26 @@
-//! Commands that begin an operation, from their arguments to its end: `stop`, `start`, `suspend`, `unsuspend`, `scale`, `rebuild`,
-//! `upgrade`, `restart`, `switchover`, `galera recover`, `galera bootstrap`.
+//! Commands that begin an operation, from their arguments to its end.
 
-use std::cell::Cell;
 use std::time::Instant;
 
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::api::connect::connect;
-use crate::api::secret::with_password;
 use crate::api::writes::Denied;
 use crate::carry_out::journal::Held;
 use crate::carry_out::operation::OperationEvent;
-use crate::carry_out::prepare::{Preparation, Prepared, operation, take, whole_set};
+use crate::carry_out::prepare::{Preparation, take, whole_set};
 use crate::cli::Request;
 use crate::cli::galera::{Bootstrap, BootstrapFlags, Recover};
-use crate::cli::operation::{Failover, OfPod, RebuildArgs, RestartArgs, Routing, ScaleArgs, SwitchoverArgs, UpgradeArgs, Whole};
+use crate::cli::operation::{
+    ChangeVerb, Failover, OfPod, RebuildArgs, RestartArgs, Routing, ScaleArgs, SwitchoverArgs, UpgradeArgs, Whole,
+};
 use crate::cli::pod_name::PodName;
 use crate::cli::write::DryRun;
+use crate::commands::cluster::{member, no_member};
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::memo::Choice;
 use crate::decide::operation::plan::Loss;
+use crate::decide::operation::prospect::Prospect;
 use crate::decide::operation::scale::Volumes;
 use crate::decide::operation::switchover::{Promotion, failover as failing};
 use crate::decide::operation::{choice, rebuild as rebuilding, scale as scaling, upgrade as upgrading};
@@ -29,28 +29,23 @@ use crate::model::names::{Ordinal, Target};
 use crate::model::target_name::TargetName;
 use crate::output::Printer;
 use crate::output::operation::{OperationMessages, OperationOutput, Progress};
-use crate::process::{Process, run_async, until_interrupted};
+use crate::process::{Process, until_interrupted};
 
-use super::desk::{Desk, carry_out, confirm, desk, leave_at_the_second, shown, target, untouched};
+use super::desk::{Desk, carry_out, confirm, run, untouched};
 
-/// `stop`.
-pub fn stop(request: &Request, args: &Whole, process: &mut Process, printer: &mut Printer) -> Exit {
-    whole(&Intent::Stop, request, args, process, printer)
-}
-
-/// `start`.
-pub fn start(request: &Request, args: &Whole, process: &mut Process, printer: &mut Printer) -> Exit {
-    whole(&Intent::Start, request, args, process, printer)
-}
-
-/// `suspend`.
-pub fn suspend(request: &Request, args: &Whole, process: &mut Process, printer: &mut Printer) -> Exit {
-    whole(&Intent::Suspend, request, args, process, printer)
-}
-
-/// `unsuspend`.
-pub fn unsuspend(request: &Request, args: &Whole, process: &mut Process, printer: &mut Printer) -> Exit {
-    whole(&Intent::Unsuspend, request, args, process, printer)
+pub fn change(request: &Request, verb: &ChangeVerb, process: &mut Process, printer: &mut Printer) -> Exit {
+    match verb {
+        ChangeVerb::Stop(args) => whole(&Intent::Stop, request, args, process, printer),
+        ChangeVerb::Start(args) => whole(&Intent::Start, request, args, process, printer),
+        ChangeVerb::Suspend(args) => whole(&Intent::Suspend, request, args, process, printer),
+        ChangeVerb::Unsuspend(args) => whole(&Intent::Unsuspend, request, args, process, printer),
+        ChangeVerb::Upgrade(args) => upgrade(request, args, process, printer),
+        ChangeVerb::Restart(args) => restart(request, args, process, printer),
+        ChangeVerb::Switchover(args) => switchover(request, args, process, printer),
+        ChangeVerb::Failover(args) => failover(request, args, process, printer),
+        ChangeVerb::Scale(args) => scale(request, args, process, printer),
+        ChangeVerb::Rebuild(args) => rebuild(request, args, process, printer),
+    }
 }
 
 /// `galera recover`.
@@ -59,8 +54,7 @@ pub fn recover(request: &Request, args: &Recover, process: &mut Process, printer
     whole(&intent, request, &args.whole, process, printer)
 }
 
-/// `scale`.
-pub fn scale(request: &Request, args: &ScaleArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn scale(request: &Request, args: &ScaleArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let volumes = match (args.reuse_pvcs, args.prune_pvcs) {
         (true, _) => Volumes::Reuse,
         (_, true) => Volumes::Prune,
@@ -71,15 +65,13 @@ pub fn scale(request: &Request, args: &ScaleArgs, process: &mut Process, printer
     whole(&Intent::Scale(asked), request, &args.whole, process, printer)
 }
 
-/// `rebuild`.
-pub fn rebuild(request: &Request, args: &RebuildArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn rebuild(request: &Request, args: &RebuildArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let accepted = accepted(&args.one.accept_data_loss);
     let intent = |ordinal| Intent::Rebuild(rebuilding::RebuildRequest { ordinal, new_volume: args.new_volume, accepted });
     of_pod(intent, request, &args.one, process, printer)
 }
 
-/// `upgrade`.
-pub fn upgrade(request: &Request, args: &UpgradeArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn upgrade(request: &Request, args: &UpgradeArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let (image, partition) = (args.image.clone(), args.partition);
     let intent = Intent::Upgrade(upgrading::UpgradeRequest { image, partition, skips_lts: args.allow_lts_skip });
     // With --follow, only the partition changes: what Argo CD or Flux sets is left to it.
@@ -87,8 +79,7 @@ pub fn upgrade(request: &Request, args: &UpgradeArgs, process: &mut Process, pri
     whole(&intent, request, &whole_args, process, printer)
 }
 
-/// `restart`.
-pub fn restart(request: &Request, args: &RestartArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn restart(request: &Request, args: &RestartArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let Some(pod) = &args.pod else { return whole(&Intent::Restart(None), request, &args.whole, process, printer) };
     let Some((set, ordinal)) = member(&pod.0) else { return no_member(&pod.0, printer) };
     if let Some(other) = args.whole.target.as_ref().map(TargetName::name).filter(|name| *name != set) {
@@ -98,8 +89,7 @@ pub fn restart(request: &Request, args: &RestartArgs, process: &mut Process, pri
     whole(&Intent::Restart(Some(ordinal)), request, &Whole { target, ..args.whole.clone() }, process, printer)
 }
 
-/// `switchover`.
-pub fn switchover(request: &Request, args: &SwitchoverArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn switchover(request: &Request, args: &SwitchoverArgs, process: &mut Process, printer: &mut Printer) -> Exit {
     let name = |pod: &Option<PodName>| pod.as_ref().map(|pod| pod.0.clone());
     let promotion = Promotion {
         to: name(&args.to),
@@ -112,8 +102,7 @@ pub fn switchover(request: &Request, args: &SwitchoverArgs, process: &mut Proces
     promote(&Intent::Switchover(promotion), to, request, &args.whole, process, printer)
 }
 
-/// `failover`.
-pub fn failover(request: &Request, args: &Failover, process: &mut Process, printer: &mut Printer) -> Exit {
+fn failover(request: &Request, args: &Failover, process: &mut Process, printer: &mut Printer) -> Exit {
     let to = args.to.as_ref().map(|pod| pod.0.clone());
     let (external, accepted) = (args.routing == Routing::External, accepted(&args.accept_data_loss));
     let intent = Intent::Failover(failing::FailoverRequest { to: to.clone(), external, accepted });
@@ -132,16 +121,6 @@ fn promote(
     let of_pod = to.as_deref().and_then(member).map(|(set, _)| TargetName::Any(set.to_owned()));
     let target = args.target.clone().or(of_pod);
     whole(intent, request, &Whole { target, ..args.clone() }, process, printer)
-}
-
-/// The set and the ordinal in the name of a pod.
-pub fn member(pod: &str) -> Option<(&str, Ordinal)> {
-    pod.rsplit_once('-').and_then(|(set, _)| Some((set, Ordinal::of_pod(set, pod)?)))
-}
-
-pub fn no_member(pod: &str, printer: &mut Printer) -> Exit {
-    let text = format!("{pod} is no pod of a StatefulSet: their names end in a number");
-    printer.fail(&Failure::new(Kind::Usage, text))
 }
 
 /// `galera bootstrap`.
@@ -175,17 +154,9 @@ fn accepted(losses: &[String]) -> Option<Loss> {
 }
 
 pub(super) fn whole(intent: &Intent, request: &Request, args: &Whole, process: &mut Process, printer: &mut Printer) -> Exit {
-    let interrupts = Cell::new(0);
-    let mut desk = desk(request, args.write, process, printer, &interrupts);
-    let signals = desk.process.signals;
-    let work = async {
-        let api = connect(&(&request.connection).into(), &desk.process.env, desk.process.home.as_deref()).await?;
-        let api = with_password(api, request.password_from.as_ref(), false).await?.showing_changes(args.write.show_requests);
-        let target = target(&api, args.target.as_ref(), args.write.yes, desk.process.terminal).await?;
-        Box::pin(begin(&mut desk, &api, &target, intent, args.gitops_paused)).await
-    };
-    let answer = run_async(false, leave_at_the_second(signals, &interrupts, work));
-    shown(answer, printer)
+    run(request, (args.target.as_ref(), args.write), process, printer, async |desk, api, target| {
+        begin(desk, api, target, intent, args.gitops_paused).await
+    })
 }
 
 /// How often a plan is validated whose objects change in between: an operator that has just found an outage writes its own object several
@@ -210,11 +181,11 @@ pub async fn begin(
             let set = whole_set(api, target).await?;
             let held = Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
             let ready = match awaited(desk, &mut preparation, &set, &held).await? {
-                Prepared::Wait { why, limit, .. } if dry_run => return Ok(Err(told.would_wait(&why, limit))),
-                Prepared::Wait { why, limit, .. } => return Ok(Err(told.waited(&why, limit))),
-                Prepared::Nothing(why) => return Ok(Err(told.nothing(why))),
-                Prepared::Refused(refusal) => return Ok(Err(told.refused(&refusal, false))),
-                Prepared::Ready(ready) => ready,
+                Prospect::Wait { why, limit, .. } if dry_run => return Ok(Err(told.would_wait(&why, limit))),
+                Prospect::Wait { why, limit, .. } => return Ok(Err(told.waited(&why, limit))),
+                Prospect::Nothing(why) => return Ok(Err(told.nothing(why))),
+                Prospect::Refused(refusal) => return Ok(Err(told.refused(&refusal, false))),
+                Prospect::Ready(ready) => ready,
             };
             let answers = match desk.write.dry_run {
                 DryRun::Client => Vec::new(),
@@ -241,8 +212,8 @@ pub async fn begin(
     if let Some(answer) = confirm(desk, &told, &ready.plan).await? {
         return Ok(answer);
     }
-    let operation = operation(intent.goal(), &ready, desk.holder.clone(), clock.now());
-    if let Err(why) = take(&mut held, &set, &operation, clock).await {
+    let operation = ready.operation(desk.holder.clone(), clock.now());
+    if let Err(why) = take(&mut held, &set, &operation).await {
         return told.not_taken(why);
     }
     Box::pin(carry_out(desk, api, &told, &set, &mut held)).await
@@ -254,20 +225,20 @@ async fn awaited(
     preparation: &mut Preparation<'_>,
     set: &Value,
     held: &Held<'_>,
-) -> Result<Prepared, Failure> {
+) -> Result<Prospect, Failure> {
     let began = Instant::now();
     let mut told = String::new();
     let mut hidden: Option<Instant> = None;
     loop {
         let found = Box::pin(preparation.prepare(set, &held.journal)).await?;
         let (why, limit, then) = match found {
-            Prepared::Wait { why, limit, then } => {
+            Prospect::Wait { why, limit, then } => {
                 hidden = None;
                 (why, limit, then)
             }
-            Prepared::Refused(refusal) if refusal.may_pass && desk.write.dry_run == DryRun::None => {
+            Prospect::Refused(refusal) if refusal.may_pass && desk.write.dry_run == DryRun::None => {
                 if hidden.get_or_insert_with(Instant::now).elapsed() >= 2 * desk.process.pace.settle {
-                    return Ok(Prepared::Refused(refusal));
+                    return Ok(Prospect::Refused(refusal));
                 }
                 (refusal.summary, desk.process.pace.patience, false)
             }
@@ -278,7 +249,7 @@ async fn awaited(
         if then && long && !late {
             preparation.waited = true;
         } else if desk.write.dry_run != DryRun::None || late || began.elapsed() >= limit {
-            return Ok(Prepared::Wait { why, limit, then });
+            return Ok(Prospect::Wait { why, limit, then });
         }
         if told != why {
             desk.printer.step(&Progress::new(&OperationEvent::Waits { why: &why }));

@@ -7,12 +7,15 @@ use std::time::Instant;
 use serde_json::Value;
 
 use crate::api::Api;
+use crate::api::connect::connect;
+use crate::api::secret::with_password;
 use crate::carry_out::journal::Held;
 use crate::carry_out::operation::{OperationEnd, OperationEvent, Run};
 use crate::cli::Request;
 use crate::cli::write::Write;
 use crate::commands::backup::save_errant;
-use crate::decide::operation::journal::{Holder, Operation};
+use crate::commands::cluster::changed_target;
+use crate::decide::operation::journal::Holder;
 use crate::decide::operation::plan::Plan;
 use crate::decide::operation::task::Task;
 use crate::failure::{Exit, Failure, Kind};
@@ -25,9 +28,7 @@ use crate::output::command_line::OwnFlags;
 use crate::output::operation::{OperationMessages, OperationOutput, Progress};
 use crate::output::progress::WaitIndicator;
 use crate::output::prompt::{self, Asker};
-use crate::process::{Interrupts, Process, Terminal, until_interrupted};
-
-use super::super::cluster;
+use crate::process::{Interrupts, Process, run_async, until_interrupted};
 
 pub struct Desk<'a> {
     pub process: &'a Process,
@@ -41,28 +42,38 @@ pub struct Desk<'a> {
     pub interrupts: &'a Cell<u32>,
 }
 
-pub fn desk<'a>(
+/// Connects, finds the cluster, runs `work`, and shows its result.
+pub fn run(
     request: &Request,
-    write: Write,
-    process: &'a mut Process,
-    printer: &'a mut Printer,
-    interrupts: &'a Cell<u32>,
-) -> Desk<'a> {
-    Desk {
+    (named, write): (Option<&TargetName>, Write),
+    process: &mut Process,
+    printer: &mut Printer,
+    work: impl AsyncFnOnce(&mut Desk<'_>, &Api, &Target) -> Result<OperationOutput, Failure>,
+) -> Exit {
+    let (interrupts, signals) = (Cell::new(0), process.signals);
+    let mut desk = Desk {
         asker: Asker::new(process),
         flags: OwnFlags::new(&request.connection, request.password_from.as_ref(), false),
         write,
         depth: Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock },
         holder: Holder { who: process.who.clone(), session: process.session() },
         deadline: (!write.timeout.is_zero()).then(|| Instant::now() + write.timeout),
-        interrupts,
+        interrupts: &interrupts,
         process,
         printer,
-    }
+    };
+    let work = async {
+        let api = connect(&(&request.connection).into(), &desk.process.env, desk.process.home.as_deref()).await?;
+        let api = with_password(api, request.password_from.as_ref(), false).await?.showing_changes(write.show_requests);
+        let target = changed_target(&api, named, write.yes, desk.process.terminal).await?;
+        Box::pin(work(&mut desk, &api, &target)).await
+    };
+    let answer = run_async(false, leave_at_the_second(signals, &interrupts, work));
+    shown(answer, printer)
 }
 
 /// A second Ctrl-C ends the program at once; the first one ends the operation after its current step.
-pub async fn leave_at_the_second<T>(
+async fn leave_at_the_second<T>(
     signals: bool,
     interrupts: &Cell<u32>,
     work: impl Future<Output = Result<T, Failure>>,
@@ -133,7 +144,6 @@ pub async fn carry_out(
         interrupts: desk.interrupts,
         deadline: desk.deadline,
     };
-    let mut before = held.journal.current.clone();
     let waiting = WaitIndicator::new(desk.process.terminal, "running");
     let mut end = loop {
         let printer = &mut *desk.printer;
@@ -163,19 +173,13 @@ pub async fn carry_out(
             end => break end,
         }
     };
-    if let (OperationEnd::Done { seen, remarks, task: Some(task) }, Some(before)) = (&mut end, &mut before)
-        && matches!(**task, Task::Switchover(_) | Task::Replacing(_))
+    let Some(operation) = held.operation() else { return Ok(OperationMessages::nothing_to_resume(told.target)) };
+    if let (OperationEnd::Done { seen, remarks }, Task::Switchover(switchover)) = (&mut end, &operation.task)
+        && switchover.has_diverged(seen)
+        && !operation.aborting
     {
-        // A failover may have elected another replica than it began with, and a restore knows only now where the newest old data is.
-        before.task.clone_from(task);
-        if let Task::Switchover(switchover) = &**task
-            && switchover.has_diverged(seen)
-            && !before.aborting
-        {
-            remarks.push(Box::pin(saved(desk.depth, api, seen, (switchover.from, switchover.to))).await);
-        }
+        remarks.push(Box::pin(saved(desk.depth, api, seen, (switchover.from, switchover.to))).await);
     }
-    let operation: Option<&Operation> = held.journal.current.as_ref().or(before.as_ref());
     match end {
         OperationEnd::Failed(failure) => Err(told.failed(failure, held.journal.current.as_ref())),
         end => Ok(told.ended(end, operation, &held.journal)),
@@ -195,16 +199,4 @@ async fn saved(depth: Depth, api: &Api, seen: &mut Snapshot, servers: (Ordinal, 
 /// Also for a start whose bootstrap node ended (safety A8).
 pub fn recovers(held: &Held<'_>) -> bool {
     held.journal.current.as_ref().is_some_and(|operation| operation.goal.elects())
-}
-
-/// The cluster that the command is about; `--yes` requires its name.
-pub async fn target(api: &Api, named: Option<&TargetName>, yes: bool, terminal: Terminal) -> Result<Target, Failure> {
-    // A cluster from a list would not have been confirmed.
-    let terminal = if yes { Terminal::default() } else { terminal };
-    let found = cluster::target(api, named.map(|target| target.name().to_owned()), terminal).await?;
-    if yes && named.is_none() {
-        return Err(Failure::new(Kind::Usage, "-y requires the name of the cluster".to_owned())
-            .hint(format!("the only one is {}", found.name)));
-    }
-    Ok(found)
 }

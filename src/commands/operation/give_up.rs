@@ -1,39 +1,26 @@
 //! `operation abort --give-up`: ends an operation that neither `resume` nor `abort` can finish.
 
-use std::cell::Cell;
 use std::time::Instant;
 
 use crate::api::Api;
-use crate::api::connect::connect;
-use crate::api::secret::with_password;
 use crate::carry_out::journal::StoredJournal;
 use crate::carry_out::operation::check;
-use crate::carry_out::prepare::held_by;
 use crate::cli::Request;
 use crate::cli::operation::Going;
 use crate::cli::write::DryRun;
 use crate::decide::operation::give_up::by_hand;
+use crate::decide::operation::resumption::held_by;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::output::Printer;
 use crate::output::operation::{OperationMessages, OperationOutput};
 use crate::output::prompt;
-use crate::process::{Pace, Process, run_async, until_interrupted};
+use crate::process::{Pace, Process, until_interrupted};
 
-use super::desk::{Desk, desk, leave_at_the_second, shown, target, untouched};
+use super::desk::{Desk, run, untouched};
 
 pub(super) fn give_up(request: &Request, args: &Going, process: &mut Process, printer: &mut Printer) -> Exit {
-    let interrupts = Cell::new(0);
-    let mut desk = desk(request, args.write, process, printer, &interrupts);
-    let signals = desk.process.signals;
-    let work = async {
-        let api = connect(&(&request.connection).into(), &desk.process.env, desk.process.home.as_deref()).await?;
-        let api = with_password(api, request.password_from.as_ref(), false).await?.showing_changes(args.write.show_requests);
-        let target = target(&api, args.target.as_ref(), args.write.yes, desk.process.terminal).await?;
-        Box::pin(unlock(&mut desk, &api, &target)).await
-    };
-    let answer = run_async(false, leave_at_the_second(signals, &interrupts, work));
-    shown(answer, printer)
+    run(request, (args.target.as_ref(), args.write), process, printer, async |desk, api, target| unlock(desk, api, target).await)
 }
 
 async fn unlock(desk: &mut Desk<'_>, api: &Api, target: &Target) -> Result<OperationOutput, Failure> {

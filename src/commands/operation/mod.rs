@@ -5,20 +5,20 @@ mod desk;
 mod give_up;
 mod restore;
 
-use std::cell::Cell;
-
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::objects::get_stateful_set;
-use crate::api::secret::with_password;
 use crate::carry_out::journal::{Held, Unwritten, all};
-use crate::carry_out::prepare::{UnfinishedOperation, held_by, left, stands_still, whole_set};
+use crate::carry_out::operation::check;
+use crate::carry_out::prepare::{stands_still, unseen, whole_set};
 use crate::cli::Request;
 use crate::cli::operation::{Going, OperationVerb, TargetArgs};
 use crate::cli::write::DryRun;
+use crate::commands::cluster::changed_target;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::journal::{Holder, Operation};
+use crate::decide::operation::resumption::held_by;
 use crate::decide::operation::upgrade::UpgradeRequest;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
@@ -27,11 +27,9 @@ use crate::output::command_line::OwnFlags;
 use crate::output::operation::{JournalList, JournalStatus, OperationMessages, OperationOutput};
 use crate::process::{Process, run_async, until_interrupted};
 
-use desk::{Desk, carry_out, confirm, desk, leave_at_the_second, shown, untouched};
+use desk::{Desk, carry_out, confirm, run, shown, untouched};
 
-pub use begin::{bootstrap, failover, rebuild, recover, restart, scale, start, stop, suspend, switchover, unsuspend, upgrade};
-pub(super) use begin::{member, no_member};
-pub(super) use desk::target;
+pub use begin::{bootstrap, change, recover};
 pub use restore::restore;
 
 /// `operation …`.
@@ -47,17 +45,9 @@ pub fn operations(request: &Request, verb: &OperationVerb, process: &mut Process
 }
 
 fn continue_operation(request: &Request, args: &Going, abort: bool, process: &mut Process, printer: &mut Printer) -> Exit {
-    let interrupts = Cell::new(0);
-    let mut desk = desk(request, args.write, process, printer, &interrupts);
-    let signals = desk.process.signals;
-    let work = async {
-        let api = connect(&(&request.connection).into(), &desk.process.env, desk.process.home.as_deref()).await?;
-        let api = with_password(api, request.password_from.as_ref(), false).await?.showing_changes(args.write.show_requests);
-        let target = target(&api, args.target.as_ref(), args.write.yes, desk.process.terminal).await?;
-        Box::pin(resume(&mut desk, &api, &target, abort)).await
-    };
-    let answer = run_async(false, leave_at_the_second(signals, &interrupts, work));
-    shown(answer, printer)
+    run(request, (args.target.as_ref(), args.write), process, printer, async |desk, api, target| {
+        resume(desk, api, target, abort).await
+    })
 }
 
 async fn resume(desk: &mut Desk<'_>, api: &Api, target: &Target, abort: bool) -> Result<OperationOutput, Failure> {
@@ -88,17 +78,17 @@ async fn resume(desk: &mut Desk<'_>, api: &Api, target: &Target, abort: bool) ->
             return Ok(told.refused(&held_by(target, holder), true));
         }
     }
-    let found = until_interrupted(desk.process.signals, Box::pin(left(api, target, desk.depth, &held.journal, abort)))
-        .await
-        .map_err(untouched)?;
-    let UnfinishedOperation { mut operation, plan, confirmed, .. } = match found {
-        Ok(left) => left,
+    let Some(mut operation) = held.journal.current.clone() else { return Ok(OperationMessages::nothing_to_resume(target)) };
+    let checking = check(api, target, desk.depth, operation.memo.bootstrap_node.map(|node| node.ordinal));
+    let seen = until_interrupted(desk.process.signals, Box::pin(checking)).await.map_err(untouched)?;
+    let plan = match operation.resume(&seen, abort).map_err(unseen)? {
+        Ok(plan) => plan,
         Err(refusal) => return Ok(told.refused(&refusal, true)),
     };
     if desk.write.dry_run != DryRun::None {
         return Ok(told.planned(&plan, None));
     }
-    if !confirmed {
+    if !operation.aborting && !plan.is_within(&operation.plan) {
         desk.printer.brief(|out| told.other_plan(out));
     }
     if let Some(answer) = confirm(desk, &told, &plan).await? {
@@ -135,7 +125,7 @@ fn show(request: &Request, args: &TargetArgs, process: &Process, printer: &mut P
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
     let work = async {
         let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
-        let target = target(&api, args.target.as_ref(), false, process.terminal).await?;
+        let target = changed_target(&api, args.target.as_ref(), false, process.terminal).await?;
         let held = Held::read(&api, &target, reader(process), process.clock, process.pace.patience).await?;
         Ok(JournalStatus::new(&target, &held.journal, &flags))
     };
@@ -149,7 +139,7 @@ fn ask_to_stop(request: &Request, args: &TargetArgs, process: &Process, printer:
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
     let work = async {
         let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
-        let target = target(&api, args.target.as_ref(), false, process.terminal).await?;
+        let target = changed_target(&api, args.target.as_ref(), false, process.terminal).await?;
         let mut held = Held::read(&api, &target, reader(process), process.clock, process.pace.patience).await?;
         let Some(current) = held.journal.current.clone() else { return Ok(OperationMessages::nothing_to_resume(&target)) };
         let told = OperationMessages::of_operation(&target, &current, flags.clone());

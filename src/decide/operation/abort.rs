@@ -8,7 +8,7 @@ use super::action::Range;
 use super::goal::Goal;
 use super::journal::Operation;
 use super::plan::{Decision, Refusal};
-use super::undo::{reverted, reverting_ranges};
+use super::undo::reverting_ranges;
 
 /// What to revert next.
 #[must_use]
@@ -19,10 +19,7 @@ pub fn undo(seen: &Snapshot, operation: &Operation) -> Decision {
     if !operation.can_abort() && is_ours {
         return Decision::Refuse(no_return(seen, operation));
     }
-    match task.own() {
-        Some(own) => own.back(seen, memo, begun),
-        None => reverted(seen, memo, begun, *goal == Goal::Stop),
-    }
+    task.back(seen, memo, begun)
 }
 
 /// The refusal of a step, without the commands that would be refused as well because the operation is irreversible by now.
@@ -49,16 +46,7 @@ pub fn forward(seen: &Snapshot, operation: &Operation, mut refusal: Refusal) -> 
 fn no_return(seen: &Snapshot, operation: &Operation) -> Refusal {
     let name = &seen.target.name;
     let step = operation.begun.iter().find(|step| step.no_return).map_or("", |step| operation.describe_step(&step.id));
-    let forward = match operation.goal {
-        Goal::Stop => "complete it, then start the cluster",
-        Goal::Start | Goal::Recover | Goal::Bootstrap => "complete it, then stop the cluster",
-        Goal::Suspend | Goal::Unsuspend => "run the opposite command",
-        Goal::Replace => "complete it, then restore the archive of the old data",
-        Goal::Scale => "complete it, then scale back",
-        Goal::Rebuild => "complete it, so that the member has complete data again",
-        Goal::Upgrade => "complete it, because a newer server has opened data, or the former state is unknown",
-        Goal::Restart | Goal::Switchover | Goal::Failover | Goal::Restore => "complete it",
-    };
+    let forward = operation.goal.instead_of_abort();
     let refusal = Refusal::new(
         &rules::NO_RETURN,
         format!("this {} of {name} cannot be aborted any more: {forward}", operation.goal.verb()),

@@ -368,6 +368,12 @@ impl Action {
         matches!(self, Self::EndBootstrap { .. } | Self::WhenScaled { delete: true })
     }
 
+    /// Whether it waits for locked tables, and clients wait with it.
+    #[must_use]
+    pub const fn waits_for_locks(&self) -> bool {
+        matches!(self, Self::MakeReadOnly { .. } | Self::Seal { .. })
+    }
+
     /// Whether it makes a server read-only, directly or through mariadb-operator.
     #[must_use]
     pub const fn makes_read_only(&self) -> bool {

@@ -16,7 +16,7 @@ pub enum Beginning<T> {
     Wait {
         why: String,
         limit: Duration,
-        then: Option<Box<Memo>>,
+        then: Option<(Box<Memo>, T)>,
     },
     Begin(Box<Memo>, T),
     Refuse(Refusal),
@@ -33,9 +33,18 @@ impl<T> Beginning<T> {
     pub fn map<U>(self, task: impl FnOnce(T) -> U) -> Beginning<U> {
         match self {
             Self::Nothing(why) => Beginning::Nothing(why),
-            Self::Wait { why, limit, then } => Beginning::Wait { why, limit, then },
+            Self::Wait { why, limit, then } => Beginning::Wait { why, limit, then: then.map(|(memo, own)| (memo, task(own))) },
             Self::Begin(memo, own) => Beginning::Begin(memo, task(own)),
             Self::Refuse(refusal) => Beginning::Refuse(refusal),
+        }
+    }
+
+    /// The same when the time limit of a wait is over.
+    #[must_use]
+    pub fn after_waiting(self) -> Self {
+        match self {
+            Self::Wait { then: Some((memo, own)), .. } => Self::Begin(memo, own),
+            other => other,
         }
     }
 
@@ -44,7 +53,9 @@ impl<T> Beginning<T> {
     pub fn with(self, change: impl FnOnce(Memo) -> Memo) -> Self {
         match self {
             Self::Begin(memo, own) => Self::Begin(Box::new(change(*memo)), own),
-            Self::Wait { why, limit, then: Some(memo) } => Self::Wait { why, limit, then: Some(Box::new(change(*memo))) },
+            Self::Wait { why, limit, then: Some((memo, own)) } => {
+                Self::Wait { why, limit, then: Some((Box::new(change(*memo)), own)) }
+            }
             other => other,
         }
     }

@@ -24,6 +24,7 @@ use super::gates::{AGREE, JOIN, LEAVE, galera, leaving, together_or_arbitrated, 
 use super::hold::hold;
 use super::memo::Memo;
 use super::plan::{Decision, Plan, Refusal, Step};
+use super::procedure::Completion;
 use super::recover::{reading, starts_with};
 use super::stopped::{BootstrapNode, Closed};
 
@@ -362,4 +363,12 @@ pub(super) fn second_cluster(seen: &Snapshot, step: &str) -> Refusal {
         .because([format!("step: {step}")])
         .plugin(&format!("status {name}"))
         .plugin(&format!("operation resume {name}"))
+}
+
+/// The result of a start or a recovery.
+pub(super) fn running(seen: &Snapshot) -> Completion {
+    let name = &seen.target.name;
+    Completion::new(format!(
+        "{name} is running: all members are Synced in one primary component, with the same state UUID as before."
+    ))
 }

@@ -19,7 +19,6 @@ use super::bootstrap::bootstrap_name;
 use super::bootstrapping::{beside, others};
 use super::goal::Goal;
 use super::journal::{Journal, Operation};
-use super::procedure::Procedure;
 use super::rebuild::replica::{Renewed, is_held};
 use super::task::Task;
 
@@ -107,7 +106,7 @@ fn changed(seen: &Snapshot, operation: &Operation) -> Vec<String> {
     }
     if let Task::Replacing(replacing) = &operation.task {
         let partial = "data directories: may be partly replaced, so that no server must start on them";
-        lines.extend(replacing.is_incomplete().then(|| partial.to_owned()).into_iter().chain(replacing.remarks(seen)));
+        lines.extend(replacing.is_incomplete().then(|| partial.to_owned()).into_iter().chain(operation.task.remarks(seen)));
     }
     let text = |state: &Option<Grastate>| {
         state.as_ref().map_or_else(
@@ -234,7 +233,7 @@ impl Guide<'_> {
     fn rest(&mut self, operation: &Operation) {
         let (seen, set) = (self.seen, &self.seen.objects.stateful_set);
         let name = seen.target.name.as_str();
-        if let Some(primary_move) = operation.task.own().and_then(Procedure::primary_move)
+        if let Some(primary_move) = operation.task.primary_move()
             && operation.left_closed(seen).is_some()
         {
             let open = if primary_move.promoting { primary_move.to } else { primary_move.from };

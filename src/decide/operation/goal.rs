@@ -77,6 +77,21 @@ impl Goal {
         }
     }
 
+    /// What the user can do once it is irreversible.
+    #[must_use]
+    pub const fn instead_of_abort(self) -> &'static str {
+        match self {
+            Self::Stop => "complete it, then start the cluster",
+            Self::Start | Self::Recover | Self::Bootstrap => "complete it, then stop the cluster",
+            Self::Suspend | Self::Unsuspend => "run the opposite command",
+            Self::Replace => "complete it, then restore the archive of the old data",
+            Self::Scale => "complete it, then scale back",
+            Self::Rebuild => "complete it, so that the member has complete data again",
+            Self::Upgrade => "complete it, because a newer server has opened data, or the former state is unknown",
+            Self::Restart | Self::Switchover | Self::Failover | Self::Restore => "complete it",
+        }
+    }
+
     #[must_use]
     pub const fn effect(self) -> Effect {
         match self {

@@ -136,12 +136,14 @@ impl Intent {
     }
 
     fn of_its_kind(&self, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<Task>, Why> {
-        let plain = |beginning: Beginning<()>| beginning.map(|()| Task::Plain);
         Ok(match self {
-            Self::Stop => plain(stop::begin(seen, stopped)?),
-            Self::Start => plain(start::begin(seen, stopped)?),
-            Self::Recover(asked) => plain(recover::begin(asked, seen, stopped)?),
-            Self::Suspend | Self::Unsuspend => plain(suspension::begin(self.goal(), seen, stopped)?),
+            Self::Stop => stop::begin(seen, stopped)?.map(|()| Task::Stop(stop::Stopping)),
+            Self::Start => start::begin(seen, stopped)?.map(|()| Task::Start(start::Starting)),
+            Self::Recover(asked) => recover::begin(asked, seen, stopped)?.map(|()| Task::Recover(recover::Recovering)),
+            Self::Suspend => suspension::begin(Goal::Suspend, seen, stopped)?.map(|()| Task::Suspend(suspension::Suspending)),
+            Self::Unsuspend => {
+                suspension::begin(Goal::Unsuspend, seen, stopped)?.map(|()| Task::Unsuspend(suspension::Unsuspending))
+            }
             Self::Rebuild(asked) => match rebuild::unwanted(asked, seen) {
                 Some(refusal) => Beginning::Refuse(refusal),
                 None => match rebuild::replica::begin(asked, seen)? {

@@ -16,10 +16,9 @@ use super::goal::Goal;
 use super::learned::Learned;
 use super::memo::Memo;
 use super::plan::{Begun, Plan, Step};
-use super::procedure::Procedure;
+use super::recover::Recovering;
 use super::stopped::Stopped;
 use super::task::Task;
-use super::undo::set_back;
 use super::upgrade::Upgrade;
 
 /// Finished operations that are kept, in short form.
@@ -59,7 +58,6 @@ pub struct Operation {
     /// What was confirmed.
     pub plan: Plan,
     pub memo: Memo,
-    #[serde(default)]
     pub task: Task,
     #[serde(default)]
     pub begun: Vec<Begun>,
@@ -79,7 +77,7 @@ impl Operation {
     #[must_use]
     pub fn ordinal(&self) -> Option<Ordinal> {
         let chosen = self.memo.recovery.choice.as_ref().map(|choice| choice.ordinal);
-        self.task.own().and_then(Procedure::pod).or(chosen)
+        self.task.pod().or(chosen)
     }
 
     fn upgrade(&self) -> Option<&Upgrade> {
@@ -97,46 +95,43 @@ impl Operation {
     /// # Errors
     /// What is not confirmed, in words that follow "waiting: ".
     pub fn confirmed(&self, first: &Snapshot, second: &Snapshot) -> Result<(), String> {
-        self.task.own().map_or(Ok(()), |own| own.confirmed(first, second, self.aborting))
+        self.task.confirmed(first, second, self.aborting)
     }
 
     /// The step after a timeout that reverts a change on which the controller has not acted.
     #[must_use]
     pub fn settled(&self, seen: &Snapshot) -> Option<Step> {
-        match self.task.own() {
-            Some(own) => own.settled(seen, &self.memo, &self.begun),
-            None => set_back(seen, &self.memo, &self.begun, None),
-        }
+        self.task.settled(seen, &self.memo, &self.begun)
     }
 
     /// Whether clients cannot write during a part of it.
     #[must_use]
     pub fn holds_writes(&self) -> bool {
-        self.task.own().is_some_and(Procedure::holds_writes)
+        self.task.holds_writes()
     }
 
     /// The steps that let clients write again if the command ends early.
     #[must_use]
     pub fn called_off(&self, seen: &Snapshot) -> Vec<Step> {
-        self.task.own().map(|own| own.called_off(seen, &self.begun)).unwrap_or_default()
+        self.task.called_off(seen, &self.begun)
     }
 
     /// Keeps in the memo what only this check shows. Returns whether there is any.
     pub fn notice(&mut self, seen: &Snapshot) -> bool {
-        self.task.own().is_some_and(Procedure::measures_stops) && departure::notice(&mut self.memo.departures, seen)
+        self.task.measures_stops() && departure::notice(&mut self.memo.departures, seen)
     }
 
     /// The remarks at the end.
     #[must_use]
     pub fn remarks(&self, seen: &Snapshot) -> Vec<String> {
-        let own = self.task.own().map(|own| own.remarks(seen)).unwrap_or_default();
+        let own = self.task.remarks(seen);
         departure::told(&self.memo).into_iter().chain(own).collect()
     }
 
     /// The warning if the command ends while no client can write.
     #[must_use]
     pub fn left_closed(&self, seen: &Snapshot) -> Option<String> {
-        self.task.own()?.left_closed(seen, &self.begun)
+        self.task.left_closed(seen, &self.begun)
     }
 
     /// What a step does, for messages. A step that is not in the confirmed plan has only its id.
@@ -165,9 +160,7 @@ impl Operation {
         if let Some((from, to)) = step.act.steering() {
             self.memo.steerings = vec![from.clone(), to.clone()];
         }
-        if let Some(own) = self.task.own_mut() {
-            own.begins(step, at);
-        }
+        self.task.begins(step, at);
         if let (true, Action::DeletePods { ordinals }) = (step.unasked, &step.act) {
             self.memo.restarted.extend(ordinals);
         }
@@ -226,6 +219,19 @@ pub struct Past {
 }
 
 impl Journal {
+    /// Makes `operation` the current one of the StatefulSet with this uid.
+    pub fn begin(&mut self, set_uid: &str, operation: Operation) {
+        let who = operation.holder.as_ref().map_or("", |holder| &holder.who);
+        if self.set_uid == set_uid {
+            self.end(Outcome::Replaced, who, operation.started);
+        } else {
+            // Of a deleted StatefulSet with the same name.
+            self.end(Outcome::Orphaned, who, operation.started);
+            (self.set_uid, self.stopped) = (set_uid.to_owned(), None);
+        }
+        self.current = Some(operation);
+    }
+
     /// Adds to a new operation what an earlier one has left to restore.
     pub fn remind(&self, memo: &mut Memo, task: &mut Task) {
         let last = self.history.iter().find(|past| past.goal == Goal::Upgrade);
@@ -297,10 +303,18 @@ impl Journal {
 }
 
 impl Operation {
-    fn learn(&mut self, act: &Action, learned: &Learned, seen: &Snapshot) {
-        if let Some(own) = self.task.own_mut() {
-            own.learns(act, learned, self.aborting);
+    /// Discards the election and what it was based on. A start continues as a recovery.
+    pub(super) fn elect_again(&mut self, now: Timestamp) {
+        self.memo.closed.clear();
+        (self.memo.bootstrap_node, self.memo.recovery) = (None, self.memo.recovery.anew(now));
+        self.goal = if self.memo.recovery.choice.is_some() { Goal::Bootstrap } else { Goal::Recover };
+        if matches!(self.task, Task::Start(_)) {
+            self.task = Task::Recover(Recovering);
         }
+    }
+
+    fn learn(&mut self, act: &Action, learned: &Learned, seen: &Snapshot) {
+        self.task.learns(act, learned, self.aborting);
         let memo = &mut self.memo;
         memo.closed.extend(learned.closed.clone());
         memo.recovery.files.extend(learned.files.clone());
@@ -317,10 +331,8 @@ impl Operation {
             Action::Elect { bootstrap_node } => memo.bootstrap_node = Some(*bootstrap_node),
             Action::Hold { .. } => memo.recovery.held = true,
             Action::BeginAgain { .. } => {
-                memo.closed.clear();
-                (memo.bootstrap_node, memo.bootstrapped, memo.begun_again) = (None, false, true);
-                memo.recovery = memo.recovery.anew(seen.taken);
-                self.goal = if memo.recovery.choice.is_some() { Goal::Bootstrap } else { Goal::Recover };
+                (memo.bootstrapped, memo.begun_again) = (false, true);
+                self.elect_again(seen.taken);
             }
             Action::Write { ordinal, change, .. } => {
                 if self.aborting {

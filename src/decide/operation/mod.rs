@@ -39,16 +39,19 @@ pub mod learned;
 pub mod memo;
 pub mod operated_primary;
 mod operator;
+pub mod pacing;
 pub mod plan;
 mod preflight;
 pub mod primary_move;
 pub mod procedure;
+pub mod prospect;
 pub mod rebuild;
-mod recover;
+pub mod recover;
 mod recoverable;
 pub mod replace;
 pub mod restart;
 pub mod restore;
+pub mod resumption;
 pub mod scale;
 mod start;
 mod stop;
@@ -80,14 +83,6 @@ use task::Task;
 /// # Errors
 /// A required fact is not known. Before the first step this is a refusal, later a wait with a time limit.
 pub fn decide(goal: Goal, task: &Task, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-    let decision = match (task.own(), goal) {
-        (Some(own), _) => own.decide(seen, memo),
-        (None, Goal::Stop) => stop::decide(seen, memo),
-        (None, Goal::Start) => start::decide(seen, memo),
-        (None, Goal::Recover | Goal::Bootstrap) => recover::decide(seen, memo),
-        (None, Goal::Suspend | Goal::Unsuspend) => suspension::decide(goal, seen, memo),
-        (None, _) => Err(Why::Failed(format!("the journal does not say what this {} is to do", goal.verb()))),
-    }?;
-    let decision = operator::out_of_the_way(seen, memo, decision);
+    let decision = operator::out_of_the_way(seen, memo, task.decide(seen, memo)?);
     Ok(if goal.gives_back() { operator::given_back(seen, memo, decision) } else { decision })
 }

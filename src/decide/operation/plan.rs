@@ -266,14 +266,14 @@ impl Refusal {
     /// A `kubectl` command, its arguments separated by blanks.
     #[must_use]
     pub fn kubectl(mut self, arguments: &str) -> Self {
-        self.by_hand.push(NextCommand::Kubectl(arguments.split(' ').map(str::to_owned).collect()));
+        self.by_hand.push(NextCommand::kubectl(arguments));
         self
     }
 
     /// A `kubectl mariadb` command, its arguments separated by blanks.
     #[must_use]
     pub fn plugin(mut self, arguments: &str) -> Self {
-        self.by_hand.push(NextCommand::Plugin(arguments.split(' ').map(str::to_owned).collect()));
+        self.by_hand.push(NextCommand::plugin(arguments));
         self
     }
 }

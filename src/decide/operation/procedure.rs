@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use crate::decide::finding::NextCommand;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -10,6 +11,7 @@ use super::action::{Action, PrimaryMove};
 use super::learned::Learned;
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Step};
+use super::stopped::Stopped;
 use super::undo::{reverted, set_back};
 
 /// The rules of one kind of operation, with what the journal keeps for them.
@@ -19,6 +21,14 @@ pub trait Procedure {
     /// # Errors
     /// A required fact is not known.
     fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why>;
+
+    /// The result of the completed operation. `stopped`: the record of the stop that the journal has then.
+    fn summary(&self, seen: &Snapshot, stopped: Option<&Stopped>) -> Completion;
+
+    /// The result of an abort, if there is more to say than `reverted` does.
+    fn abort_summary(&self, _seen: &Snapshot, _memo: &Memo, reverted: Completion) -> Completion {
+        reverted
+    }
 
     /// The next step of an abort.
     fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {
@@ -94,6 +104,26 @@ pub trait Procedure {
     /// volumes are outdated.
     fn adopts(&mut self, _seen: &Snapshot, _begun: &[Begun]) -> bool {
         false
+    }
+}
+
+/// What the user reads at the end of an operation.
+pub struct Completion {
+    pub message: String,
+    pub next: Vec<NextCommand>,
+}
+
+impl Completion {
+    #[must_use]
+    pub const fn new(message: String) -> Self {
+        Self { message, next: Vec::new() }
+    }
+
+    /// With a `kubectl mariadb` command to run next.
+    #[must_use]
+    pub fn plugin(mut self, arguments: &str) -> Self {
+        self.next.push(NextCommand::plugin(arguments));
+        self
     }
 }
 

@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::decide::election::{Bar, Candidate, Election, ElectionOutcome, NoElectionReason, ReportedPosition, Trust, elect};
 use crate::decide::recover::{Route, at_rest, route, were_apart, writes};
 use crate::decide::rules::galera::NO_PRIMARY_SEEN;
@@ -21,13 +23,14 @@ use crate::model::snapshot::{Member, Snapshot};
 use super::action::{Action, Range};
 use super::alone::is_alone;
 use super::beginning::Beginning;
-use super::bootstrapping::{afterwards, begin_again, bootstrapping, onward, second_cluster};
+use super::bootstrapping::{afterwards, begin_again, bootstrapping, onward, running, second_cluster};
 use super::choice::{RecoveryRequest, bootstrap_node, gives_up, unfit, way_out};
 use super::gates::{LEAVE, changed_outside, is_to_delete, wait};
 use super::goal::Goal;
 use super::memo::{Memo, Recovery};
 use super::plan::{Decision, Plan, Refusal, Step};
 use super::preflight::claim_going;
+use super::procedure::{Completion, Procedure};
 use super::recoverable::obstacle;
 use super::stopped::{BootstrapNode, Stopped};
 use super::{hold, operator, trial, zero};
@@ -58,7 +61,7 @@ fn by_steps(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&Stopped>)
             let recovery = Recovery { waited: true, choice, ..Recovery::default() };
             let memo = Memo { recovery, ..Memo::new(seen) };
             // Then it only waits: members elsewhere may bring the quorum back.
-            let then = then.filter(|_| obstacle(seen, &memo).is_none()).map(|_| Box::new(memo));
+            let then = then.filter(|_| obstacle(seen, &memo).is_none()).map(|_| (Box::new(memo), ()));
             Beginning::Wait { why, limit, then }
         }
         Route::Bootstrap { .. } => {
@@ -74,23 +77,32 @@ fn by_steps(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&Stopped>)
     })
 }
 
-pub(super) fn decide(seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-    if let Some(stray) = &memo.stray {
-        return Ok(Decision::Refuse(second_cluster(seen, stray)));
-    }
-    if let Some(decision) = changed_outside(seen, memo) {
-        return Ok(decision);
-    }
-    let now = Range::of(&seen.objects.stateful_set);
-    let Some(bootstrap_node) = memo.bootstrap_node else { return before(seen, memo, now) };
-    Ok(match onward(seen, memo, bootstrap_node, now) {
-        Some(decision) => decision,
-        None if memo.bootstrapped => Decision::Go(Plan { steps: begin_again(memo, None), ..Plan::default() }),
-        None => {
-            let election = election(seen, memo);
-            Decision::Go(Plan { steps: bootstrap_steps(seen, memo, bootstrap_node, now, &election), ..Plan::default() })
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovering;
+
+impl Procedure for Recovering {
+    fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        if let Some(stray) = &memo.stray {
+            return Ok(Decision::Refuse(second_cluster(seen, stray)));
         }
-    })
+        if let Some(decision) = changed_outside(seen, memo) {
+            return Ok(decision);
+        }
+        let now = Range::of(&seen.objects.stateful_set);
+        let Some(bootstrap_node) = memo.bootstrap_node else { return before(seen, memo, now) };
+        Ok(match onward(seen, memo, bootstrap_node, now) {
+            Some(decision) => decision,
+            None if memo.bootstrapped => Decision::Go(Plan { steps: begin_again(memo, None), ..Plan::default() }),
+            None => {
+                let election = election(seen, memo);
+                Decision::Go(Plan { steps: bootstrap_steps(seen, memo, bootstrap_node, now, &election), ..Plan::default() })
+            }
+        })
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        running(seen)
+    }
 }
 
 /// The cluster as if it had no pods: the data directories that were read, and those that could not be.

@@ -23,7 +23,8 @@ use super::learned::Learned;
 use super::memo::Memo;
 use super::operator::{is_unread, unread, view};
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
-use super::procedure::{Inquiry, Procedure};
+use super::procedure::{Completion, Inquiry, Procedure};
+use super::stopped::Stopped;
 use super::writable;
 
 /// Of a restart: what the cluster does not show.
@@ -130,6 +131,15 @@ fn mends_primary(seen: &Snapshot, restart: &Restart) -> bool {
 impl Procedure for Restart {
     fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         decide(seen, memo, self)
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        let pods = self.only.map_or_else(|| format!("Every pod of {}", seen.target.name), |ordinal| seen.pod_name(ordinal));
+        Completion::new(format!("{pods} was restarted, and all members are healthy."))
+    }
+
+    fn abort_summary(&self, seen: &Snapshot, _memo: &Memo, _reverted: Completion) -> Completion {
+        Completion::new(format!("The restart of {} was ended. Pods that have restarted stay as they are.", seen.target.name))
     }
 
     /// Restarts are not reverted, but a restarted primary is made writable again, as before (safety E5).

@@ -25,7 +25,8 @@ use super::gates::{AGREE, wait};
 use super::learned::{Learned, Saved};
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
-use super::procedure::{Inquiry, Procedure};
+use super::procedure::{Completion, Inquiry, Procedure};
+use super::stopped::Stopped;
 use super::undo::reverted;
 
 /// What is asked for.
@@ -197,6 +198,10 @@ fn writable(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
 impl Procedure for Restoring {
     fn decide(&self, seen: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
         decide(seen, self)
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        Completion::new(format!("{} has {} as of {} again.", seen.target.name, self.names(), self.of))
     }
 
     fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {

@@ -1,5 +1,7 @@
 //! The start after a planned stop: exactly the member that stopped last is bootstrapped.
 
+use serde::{Deserialize, Serialize};
+
 use crate::decide::rules::operations as rules;
 use crate::decide::volumes::members;
 use crate::model::fact::Why;
@@ -8,11 +10,12 @@ use crate::model::snapshot::Snapshot;
 use super::action::{Action, Range};
 use super::alone::is_alone;
 use super::beginning::Beginning;
-use super::bootstrapping::{afterwards, begin_again, bootstrapping, onward, second_cluster};
+use super::bootstrapping::{afterwards, begin_again, bootstrapping, onward, running, second_cluster};
 use super::gates::changed_outside;
 use super::goal::Goal;
 use super::memo::Memo;
 use super::plan::{Decision, Plan, Refusal, Step};
+use super::procedure::{Completion, Procedure};
 use super::stopped::{BootstrapNode, Closed, Stopped};
 use super::trial;
 
@@ -82,16 +85,25 @@ fn image_changed(seen: &Snapshot, stopped: &Stopped) -> Refusal {
         .kubectl(&format!("set image sts {set} {container}={}", stopped.image))
 }
 
-pub(super) fn decide(seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-    let (now, bootstrap_node) = (Range::of(&seen.objects.stateful_set), memo.bootstrap_node()?);
-    if let Some(stray) = &memo.stray {
-        return Ok(Decision::Refuse(second_cluster(seen, stray)));
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Starting;
+
+impl Procedure for Starting {
+    fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        let (now, bootstrap_node) = (Range::of(&seen.objects.stateful_set), memo.bootstrap_node()?);
+        if let Some(stray) = &memo.stray {
+            return Ok(Decision::Refuse(second_cluster(seen, stray)));
+        }
+        if let Some(decision) = changed_outside(seen, memo) {
+            return Ok(decision);
+        }
+        // The record stays until the cluster is whole.
+        Ok(onward(seen, memo, bootstrap_node, now).unwrap_or_else(|| at_rest(seen, memo, bootstrap_node, now)))
     }
-    if let Some(decision) = changed_outside(seen, memo) {
-        return Ok(decision);
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        running(seen)
     }
-    // The record stays until the cluster is whole.
-    Ok(onward(seen, memo, bootstrap_node, now).unwrap_or_else(|| at_rest(seen, memo, bootstrap_node, now)))
 }
 
 /// While no server runs.

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
+
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -15,10 +17,12 @@ use super::beginning::Beginning;
 use super::gates::{AGREE, LEAVE, changed_outside, galera, leaving, observed, together, wait};
 use super::goal::Goal;
 use super::memo::Memo;
-use super::plan::{Decision, Plan, Refusal, Step};
+use super::plan::{Begun, Decision, Plan, Refusal, Step};
 use super::preflight::claim_going;
+use super::procedure::{Completion, Procedure};
 use super::stopped::{BootstrapNode, Stopped};
 use super::trial;
+use super::undo::reverted;
 
 pub(super) fn begin(seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
     let name = &seen.target.name;
@@ -69,46 +73,64 @@ fn not_this_kind(seen: &Snapshot, topology: &Topology) -> Refusal {
     Refusal::new(&rules::NOT_THIS_KIND, format!("{name} is {what}: {instead}")).kubectl(&format!("scale sts {name} --replicas 0"))
 }
 
-pub(super) fn decide(seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-    let set = &seen.objects.stateful_set;
-    let (now, last) = (Range::of(set), memo.bootstrap_node()?);
-    if let Some(decision) = changed_outside(seen, memo) {
-        return Ok(decision);
-    }
-    if let Some(refusal) = trial::refusal(seen, memo, Goal::Stop).filter(|_| now.replicas > 0) {
-        return Ok(Decision::Refuse(refusal));
-    }
-    if set.deletes_claims_when_scaled {
-        // If members have stopped since it was set to Retain, another client has changed it back.
-        let mine = memo.deleted_claims && now == memo.range;
-        return Ok(if mine { Decision::Go(forecast(seen, memo, last, now)) } else { Decision::Refuse(deletes_again(seen)) });
-    }
-    if let Some(refusal) = claim_going(seen)? {
-        return Ok(Decision::Refuse(refusal));
-    }
-    if let Some(pod) = leaving(seen, now) {
-        return Ok(wait(format!("{} is stopping", pod.name), LEAVE));
-    }
-    if now.replicas > 0 {
-        if let Some(refusal) = killed(seen, memo, now) {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stopping;
+
+impl Procedure for Stopping {
+    fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        let set = &seen.objects.stateful_set;
+        let (now, last) = (Range::of(set), memo.bootstrap_node()?);
+        if let Some(decision) = changed_outside(seen, memo) {
+            return Ok(decision);
+        }
+        if let Some(refusal) = trial::refusal(seen, memo, Goal::Stop).filter(|_| now.replicas > 0) {
             return Ok(Decision::Refuse(refusal));
         }
-        // Before the others are checked: without quorum they would never agree.
+        if set.deletes_claims_when_scaled {
+            // If members have stopped since it was set to Retain, another client has changed it back.
+            let mine = memo.deleted_claims && now == memo.range;
+            return Ok(if mine { Decision::Go(forecast(seen, memo, last, now)) } else { Decision::Refuse(deletes_again(seen)) });
+        }
+        if let Some(refusal) = claim_going(seen)? {
+            return Ok(Decision::Refuse(refusal));
+        }
+        if let Some(pod) = leaving(seen, now) {
+            return Ok(wait(format!("{} is stopping", pod.name), LEAVE));
+        }
+        if now.replicas > 0 {
+            if let Some(refusal) = killed(seen, memo, now) {
+                return Ok(Decision::Refuse(refusal));
+            }
+            // Before the others are checked: without quorum they would never agree.
+            if unread(memo, now).next().is_some() {
+                return Ok(Decision::Go(forecast(seen, memo, last, now)));
+            }
+            return Ok(match together(seen, &now.ordinals().collect(), last.state_uuid) {
+                Err(why) => wait(why, AGREE),
+                Ok(()) => Decision::Go(forecast(seen, memo, last, now)),
+            });
+        }
         if unread(memo, now).next().is_some() {
             return Ok(Decision::Go(forecast(seen, memo, last, now)));
         }
-        return Ok(match together(seen, &now.ordinals().collect(), last.state_uuid) {
-            Err(why) => wait(why, AGREE),
-            Ok(()) => Decision::Go(forecast(seen, memo, last, now)),
-        });
+        if let Some(refusal) = not_last(seen, memo, last) {
+            return Ok(Decision::Refuse(refusal));
+        }
+        Ok(if memo.recorded { Decision::Done } else { Decision::Go(forecast(seen, memo, last, now)) })
     }
-    if unread(memo, now).next().is_some() {
-        return Ok(Decision::Go(forecast(seen, memo, last, now)));
+
+    fn summary(&self, seen: &Snapshot, stopped: Option<&Stopped>) -> Completion {
+        let name = &seen.target.name;
+        let Some(stopped) = stopped else { return Completion::new(format!("{name} is stopped.")) };
+        let last = stopped.last.pod(name);
+        let position = stopped.positions.get(&stopped.last).map_or_else(String::new, |closed| format!(" at {}", closed.told()));
+        Completion::new(format!("{name} is stopped. {last} stopped last{position}: it has all data, and `start` begins with it."))
+            .plugin(&format!("start {name}"))
     }
-    if let Some(refusal) = not_last(seen, memo, last) {
-        return Ok(Decision::Refuse(refusal));
+
+    fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {
+        reverted(seen, memo, begun, true)
     }
-    Ok(if memo.recorded { Decision::Done } else { Decision::Go(forecast(seen, memo, last, now)) })
 }
 
 /// Members that have stopped, and whose state files were not read yet.

@@ -1,5 +1,7 @@
 //! `suspend` and `unsuspend`: whether mariadb-operator acts on a cluster.
 
+use serde::{Deserialize, Serialize};
+
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::galera::Groups;
@@ -14,6 +16,7 @@ use super::goal::Goal;
 use super::memo::Memo;
 use super::operator::{PASS, giving_back, is_lost_to, left, next, stands_still, suspend, switch_left, view};
 use super::plan::{Decision, Plan, Refusal};
+use super::procedure::{Completion, Procedure};
 use super::stopped::Stopped;
 
 pub(super) fn begin(goal: Goal, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
@@ -37,9 +40,36 @@ pub(super) fn begin(goal: Goal, seen: &Snapshot, stopped: Option<&Stopped>) -> R
     }
 }
 
-pub(super) fn decide(goal: Goal, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-    let Some(view) = view(seen) else { return Err(Why::Failed("the MariaDB object cannot be read".to_owned())) };
-    Ok(if goal == Goal::Suspend { suspending(seen, view) } else { unsuspending(seen, view, memo) })
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Suspending;
+
+impl Procedure for Suspending {
+    fn decide(&self, seen: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
+        Ok(suspending(seen, required(seen)?))
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        let name = &seen.target.name;
+        Completion::new(format!("mariadb-operator is suspended for {name} until `kubectl mariadb unsuspend {name}`."))
+            .plugin(&format!("unsuspend {name}"))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unsuspending;
+
+impl Procedure for Unsuspending {
+    fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
+        Ok(unsuspending(seen, required(seen)?, memo))
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        Completion::new(format!("mariadb-operator manages {} again, and reports that it is ready.", seen.target.name))
+    }
+}
+
+fn required(seen: &Snapshot) -> Result<&OperatorView, Why> {
+    view(seen).ok_or_else(|| Why::Failed("the MariaDB object cannot be read".to_owned()))
 }
 
 fn suspending(seen: &Snapshot, view: &OperatorView) -> Decision {
@@ -226,10 +256,10 @@ mod tests {
     fn what_happens_after_the_confirmation_is_refused_too() {
         let whole = suspended(Some(false));
         let memo = Memo::new(&whole);
-        assert!(matches!(decide(Goal::Unsuspend, &whole, &memo), Ok(Decision::Go(_))));
+        assert!(matches!(Unsuspending.decide(&whole, &memo), Ok(Decision::Go(_))));
         let mut apart = whole;
         silence(&mut apart, 0);
-        let Ok(Decision::Refuse(refusal)) = decide(Goal::Unsuspend, &apart, &memo) else { panic!("it continues") };
+        let Ok(Decision::Refuse(refusal)) = Unsuspending.decide(&apart, &memo) else { panic!("it continues") };
         assert!(refusal.rule.code == "MDB733" && refusal.summary.contains("db lost"), "{refusal:?}");
     }
 }

@@ -1,25 +1,34 @@
 //! What only operations of one kind keep in the journal, and their [`Procedure`].
 
+use std::ops::{Deref, DerefMut};
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::procedure::Procedure;
 use super::rebuild::Rebuild;
 use super::rebuild::replica::Renewed;
+use super::recover::Recovering;
 use super::replace::Replacing;
 use super::restart::Restart;
 use super::restore::Restoring;
 use super::scale::{Operated, Scale};
+use super::start::Starting;
+use super::stop::Stopping;
+use super::suspension::{Suspending, Unsuspending};
 use super::switchover::Switchover;
 use super::upgrade::Upgrade;
 
 /// Beside the memo, which all of them have.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Task {
-    /// The memo is everything: a stop, a start, a recovery, or a change of how far mariadb-operator may act.
-    #[default]
-    Plain,
+    Stop(Stopping),
+    Start(Starting),
+    /// With an elected bootstrap node, or one that the user has chosen.
+    Recover(Recovering),
+    Suspend(Suspending),
+    Unsuspend(Unsuspending),
     /// A new copy for a Galera member.
     Rebuild(Rebuild),
     /// A new copy for a replica.
@@ -46,7 +55,7 @@ pub fn stored(mut operation: Value) -> Value {
     if let Some(Value::Object(task)) = task
         && let Some(memo) = operation["memo"].as_object_mut()
     {
-        memo.extend(task);
+        memo.extend(task.into_iter().filter(|(_, own)| !own.is_null()));
     }
     operation
 }
@@ -56,44 +65,56 @@ pub fn stored(mut operation: Value) -> Value {
 pub fn restored(mut operation: Value) -> Value {
     let Some(memo) = operation.get_mut("memo") else { return operation };
     let found = KINDS.iter().find_map(|kind| Some((kind, memo.get_mut(kind).filter(|own| !own.is_null())?.take())));
-    if let Some((kind, own)) = found {
-        operation["task"] = json!({*kind: own});
-    }
+    operation["task"] = match (found, operation["goal"].as_str().unwrap_or_default()) {
+        (Some((kind, own)), _) => json!({*kind: own}),
+        // A task without data is named by its goal.
+        (None, "bootstrap") => json!({"recover": null}),
+        (None, goal) => json!({goal: null}),
+    };
     operation
 }
 
-impl Task {
-    /// `None`: it has no rules of its own.
-    #[must_use]
-    pub fn own(&self) -> Option<&dyn Procedure> {
-        Some(match self {
-            Self::Plain => return None,
+impl Deref for Task {
+    type Target = dyn Procedure;
+
+    fn deref(&self) -> &Self::Target {
+        match self {
+            Self::Stop(own) => own,
+            Self::Start(own) => own,
+            Self::Recover(own) => own,
+            Self::Suspend(own) => own,
+            Self::Unsuspend(own) => own,
             Self::Rebuild(own) => own,
             Self::Renewed(own) => own,
-            Self::Upgrade(own) => own.as_ref(),
             Self::Restart(own) => own,
-            Self::Scale(own) => own.as_ref(),
             Self::Operated(own) => own,
+            Self::Upgrade(own) => own.as_ref(),
+            Self::Scale(own) => own.as_ref(),
             Self::Switchover(own) => own.as_ref(),
             Self::Restoring(own) => own.as_ref(),
             Self::Replacing(own) => own.as_ref(),
-        })
+        }
     }
+}
 
-    /// The same, to be changed.
-    pub fn own_mut(&mut self) -> Option<&mut dyn Procedure> {
-        Some(match self {
-            Self::Plain => return None,
+impl DerefMut for Task {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        match self {
+            Self::Stop(own) => own,
+            Self::Start(own) => own,
+            Self::Recover(own) => own,
+            Self::Suspend(own) => own,
+            Self::Unsuspend(own) => own,
             Self::Rebuild(own) => own,
             Self::Renewed(own) => own,
-            Self::Upgrade(own) => own.as_mut(),
             Self::Restart(own) => own,
-            Self::Scale(own) => own.as_mut(),
             Self::Operated(own) => own,
+            Self::Upgrade(own) => own.as_mut(),
+            Self::Scale(own) => own.as_mut(),
             Self::Switchover(own) => own.as_mut(),
             Self::Restoring(own) => own.as_mut(),
             Self::Replacing(own) => own.as_mut(),
-        })
+        }
     }
 }
 
@@ -105,7 +126,8 @@ mod tests {
     #[test]
     fn every_task_is_found_in_a_journal() {
         let message = serde_json::from_value::<Task>(json!("?")).unwrap_err().to_string();
-        let variants: Vec<&str> = message.split('`').skip(3).step_by(2).filter(|name| *name != "plain").collect();
+        let has_data = |name: &&str| serde_json::from_value::<Task>(json!({*name: null})).is_err();
+        let variants: Vec<&str> = message.split('`').skip(3).step_by(2).filter(has_data).collect();
         assert_eq!(variants, KINDS, "{message}");
     }
 }

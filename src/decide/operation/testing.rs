@@ -116,7 +116,7 @@ pub fn plainly(goal: Goal) -> Intent {
         Goal::Restart => Intent::Restart(None),
         Goal::Switchover => Intent::Switchover(Promotion::default()),
         Goal::Failover => Intent::Failover(failover::FailoverRequest::default()),
-        Goal::Restore | Goal::Replace => panic!("it needs a backup"),
+        _ => panic!("{goal:?} requires arguments"),
     }
 }
 

@@ -7,6 +7,7 @@ use crate::decide::operation::decide;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::memo::{Choice, Memo};
 use crate::decide::operation::plan::Decision;
+use crate::decide::operation::recover::Recovering;
 use crate::decide::operation::task::Task;
 use crate::decide::rules::{galera as rule, kubernetes};
 use crate::decide::verdict::tests::galera::{
@@ -290,7 +291,7 @@ fn members_that_wait_for_each_other_are_waited_for_only_for_a_limited_time() {
     let begun = |seconds| {
         let mut memo = Memo::new(&seen);
         memo.recovery.began = seen.taken.checked_sub(jiff::SignedDuration::from_secs(seconds)).ok();
-        decide(Goal::Recover, &Task::Plain, &seen, &memo)
+        decide(Goal::Recover, &Task::Recover(Recovering), &seen, &memo)
     };
     assert!(matches!(begun(100), Ok(Decision::Wait { .. })), "{:?}", begun(100));
     let Ok(Decision::Go(plan)) = begun(130) else { panic!("{:?}", begun(130)) };
@@ -350,7 +351,7 @@ fn a_bootstrap_is_never_the_route_beside_a_server_that_is_or_may_be_primary() {
 /// The members have formed a cluster after the stop began: they continue to run, and the changes for the stop are reverted.
 #[test]
 fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
-    let next = |seen: &Snapshot, memo: &Memo| match decide(Goal::Recover, &Task::Plain, seen, memo).unwrap() {
+    let next = |seen: &Snapshot, memo: &Memo| match decide(Goal::Recover, &Task::Recover(Recovering), seen, memo).unwrap() {
         Decision::Go(plan) => plan.steps.into_iter().map(|step| (step.id, step.unasked)).collect(),
         Decision::Wait { why, .. } => vec![(why, false)],
         Decision::Done => Vec::new(),
@@ -367,7 +368,7 @@ fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
     assert_eq!(next(&seen, &memo), [("restore whenScaled".to_owned(), true)]);
     let mut chosen = memo.clone();
     chosen.recovery.choice = Some(Choice { ordinal: Ordinal(2), accepted: None });
-    let Decision::Refuse(refusal) = decide(Goal::Bootstrap, &Task::Plain, &seen, &chosen).unwrap() else {
+    let Decision::Refuse(refusal) = decide(Goal::Bootstrap, &Task::Recover(Recovering), &seen, &chosen).unwrap() else {
         panic!("db-2 did not bootstrap it")
     };
     assert_eq!(refusal.rule.code, "MDB712");

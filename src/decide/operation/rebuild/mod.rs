@@ -34,7 +34,8 @@ use super::gates::{AGREE, JOIN, changed_outside, synced, wait};
 use super::learned::Learned;
 use super::memo::Memo;
 use super::plan::{Decision, Loss, Plan, Refusal, Step};
-use super::procedure::{Inquiry, Procedure};
+use super::procedure::{Completion, Inquiry, Procedure};
+use super::stopped::Stopped;
 
 pub(super) use source::held_back;
 pub use source::{account_rejected, donors_with_account};
@@ -130,6 +131,11 @@ pub fn begin(asked: &RebuildRequest, seen: &Snapshot) -> Result<Beginning<Rebuil
 impl Procedure for Rebuild {
     fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         decide(seen, memo, self)
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        let (pod, name) = (seen.pod_name(self.ordinal), &seen.target.name);
+        Completion::new(format!("{pod} has taken an SST, and is Synced in the primary component of {name}."))
     }
 
     fn pod(&self) -> Option<Ordinal> {

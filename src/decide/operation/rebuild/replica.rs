@@ -16,8 +16,9 @@ use crate::decide::operation::operator::view;
 use crate::decide::operation::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
 use crate::decide::operation::preflight::rolling_out;
 use crate::decide::operation::primary_move::{Following, following, incomplete};
-use crate::decide::operation::procedure::Procedure;
+use crate::decide::operation::procedure::{Completion, Procedure};
 use crate::decide::operation::scale::{gives, no_template};
+use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::primary::{REPLICA_STAYS, STRAYED};
 use crate::decide::rules::volumes as rules;
 use crate::model::fact::Why;
@@ -257,6 +258,11 @@ fn donor(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<(Ordinal
 impl Procedure for Renewed {
     fn decide(&self, seen: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
         decide(seen, self)
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        let (pod, primary) = (seen.pod_name(self.ordinal), seen.pod_name(self.primary));
+        Completion::new(format!("{pod} has a new copy of the data, and replicates from {primary}."))
     }
 
     fn back(&self, seen: &Snapshot, _memo: &Memo, begun: &[Begun]) -> Decision {

@@ -30,7 +30,7 @@ use super::learned::Learned;
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Step};
 use super::preflight::claim_going;
-use super::procedure::Procedure;
+use super::procedure::{Completion, Procedure};
 use super::stopped::Stopped;
 use super::trial;
 use super::undo::reverted;
@@ -279,6 +279,11 @@ impl Procedure for Replacing {
             [before, self.replacing(seen, memo), self.roles.forecast(seen, memo, now.with(0)), self.finishing(seen, memo)]
                 .concat();
         Ok(Decision::Go(Plan { steps, notes: self.notes(), ..Plan::default() }))
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        let message = format!("{} is running with the data of {}.", seen.target.name, self.point.as_of());
+        Completion { message, next: self.commands() }
     }
 
     /// No data directory was changed yet, so the archives are not required.

@@ -12,6 +12,7 @@ use crate::decide::operation::formation::{Formation, lead_to, make_writable, ser
 use crate::decide::operation::gates::{JOIN, wait};
 use crate::decide::operation::memo::{Memo, Recovery};
 use crate::decide::operation::plan::{Decision, Refusal, Step};
+use crate::decide::operation::procedure::Procedure as _;
 use crate::decide::operation::recover;
 use crate::decide::operation::stopped::BootstrapNode;
 use crate::decide::operation::writable::starts_writable;
@@ -77,7 +78,7 @@ impl FormerRoles {
         }
         // The bootstrap pod has ended early, and clients may have written: from then on this is a recovery (safety A8).
         if memo.recovery.elects() {
-            return recover::decide(seen, memo);
+            return recover::Recovering.decide(seen, memo);
         }
         if let Some(stray) = &memo.stray {
             return Ok(Decision::Refuse(second_cluster(seen, stray)));

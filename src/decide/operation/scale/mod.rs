@@ -5,6 +5,7 @@
 //! operation and its abort, Kubernetes deletes no volume of a removed pod (safety B2).
 
 mod back;
+pub(super) mod completion;
 mod inwards;
 mod kind;
 mod left;
@@ -36,8 +37,9 @@ use super::learned::Learned;
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
 use super::preflight::{MOST_ORDINALS, going};
-use super::procedure::Procedure;
+use super::procedure::{Completion, Procedure};
 use super::stop::deletes_again;
+use super::stopped::Stopped;
 use super::undo::set_back;
 
 use steps::{around, members, not_now};
@@ -146,6 +148,14 @@ fn history(seen: &Snapshot, now: Range) -> Result<Uuid, String> {
 impl Procedure for Scale {
     fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         decide(seen, memo, self)
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        completion::scaled(seen, self.history.is_some())
+    }
+
+    fn abort_summary(&self, seen: &Snapshot, _memo: &Memo, reverted: Completion) -> Completion {
+        completion::with_kept(seen, reverted)
     }
 
     fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {

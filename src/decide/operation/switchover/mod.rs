@@ -35,7 +35,8 @@ use super::memo::Memo;
 use super::operator::view;
 use super::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
 use super::primary_move::{AWAITED, away, away_note, routing, written_alone};
-use super::procedure::{Inquiry, Procedure};
+use super::procedure::{Completion, Inquiry, Procedure};
+use super::stopped::Stopped;
 use refusals::{cannot, elsewhere, no_role};
 
 /// What is asked for.
@@ -296,6 +297,17 @@ impl Procedure for Switchover {
             Some(failed) => failover::decide(seen, self, failed),
             None => decide(seen, self).map(|decision| writer::drained(seen, self, decision)),
         }
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        let (name, old, new) = (&seen.target.name, seen.pod_name(self.from), seen.pod_name(self.to));
+        let all_respond = seen.objects.stateful_set.wanted().all(|ordinal| server(seen, ordinal).is_some());
+        let others = if all_respond { "all others" } else { "the others that respond" };
+        Completion::new(match (Topology::of(seen), &self.failed) {
+            (Topology::Galera, _) => format!("New client connections for writes go to {new} instead of {old}."),
+            (_, Some(_)) => format!("{new} is the primary of {name}."),
+            (_, None) => format!("{new} is the primary of {name}, and {others} replicate from it."),
+        })
     }
 
     fn back(&self, seen: &Snapshot, _memo: &Memo, begun: &[Begun]) -> Decision {

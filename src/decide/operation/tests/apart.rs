@@ -10,6 +10,7 @@ use crate::decide::operation::decide;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::memo::{Memo, Recovery};
 use crate::decide::operation::plan::{Decision, Plan};
+use crate::decide::operation::recover::Recovering;
 use crate::decide::operation::stopped::BootstrapNode;
 use crate::decide::operation::task::Task;
 use crate::model::disk::{Disk, ServerProcess, StateFile};
@@ -44,7 +45,7 @@ fn outage(seqnos: [u64; 3], alone: usize) -> (Snapshot, Memo) {
 }
 
 fn plan(seen: &Snapshot, memo: &Memo) -> Plan {
-    match decide(Goal::Recover, &Task::Plain, seen, memo) {
+    match decide(Goal::Recover, &Task::Recover(Recovering), seen, memo) {
         Ok(Decision::Go(plan)) => plan,
         other => panic!("{other:?}"),
     }

@@ -9,6 +9,7 @@ use crate::decide::operation::decide;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::memo::{Choice, Memo, Recovery};
 use crate::decide::operation::plan::{Decision, Loss, Plan, Refusal};
+use crate::decide::operation::recover::Recovering;
 use crate::decide::operation::stopped::BootstrapNode;
 use crate::decide::operation::task::Task;
 use crate::model::disk::{Disk, ServerProcess, StateFile};
@@ -54,14 +55,19 @@ fn recovered(memo: &mut Memo, seqnos: [u64; 2]) {
 }
 
 fn plan(seen: &Snapshot, memo: &Memo) -> Plan {
-    match decide(Goal::Bootstrap, &Task::Plain, seen, memo) {
+    match decide(Goal::Bootstrap, &Task::Recover(Recovering), seen, memo) {
         Ok(Decision::Go(plan)) => plan,
         other => panic!("{other:?}"),
     }
 }
 
 fn refusal(seen: &Snapshot, memo: &Memo) -> Refusal {
-    match decide(if memo.recovery.choice.is_some() { Goal::Bootstrap } else { Goal::Recover }, &Task::Plain, seen, memo) {
+    match decide(
+        if memo.recovery.choice.is_some() { Goal::Bootstrap } else { Goal::Recover },
+        &Task::Recover(Recovering),
+        seen,
+        memo,
+    ) {
         Ok(Decision::Refuse(refusal)) => refusal,
         other => panic!("{other:?}"),
     }

@@ -32,7 +32,8 @@ use super::memo::Memo;
 use super::operator::{PASS, is_unread, unread};
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
 use super::primary_move::AWAITED;
-use super::procedure::{Inquiry, Procedure};
+use super::procedure::{Completion, Inquiry, Procedure};
+use super::stopped::Stopped;
 
 use pods::{due, image_of, is_new, replaced, unstarted};
 use rollout::{held_back, not_passed_on};
@@ -200,6 +201,14 @@ fn wanted(asked: &UpgradeRequest, seen: &Snapshot, from: &Rollout) -> Result<Rol
 impl Procedure for Upgrade {
     fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         decide(seen, memo, self)
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        let (completion, set) = (Completion::new(told(seen, self)), &seen.objects.stateful_set);
+        match self.to.partition.checked_sub(1) {
+            None => completion,
+            Some(below) => completion.plugin(&format!("upgrade {} --partition {}", set.name, set.start + below)),
+        }
     }
 
     fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {

@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use crate::api::writes::Denied;
 use crate::carry_out::journal::Unwritten;
-use crate::carry_out::prepare::held_by;
 use crate::decide::finding::NextCommand;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::journal::{Holder, Operation};
 use crate::decide::operation::plan::{Plan, Refusal};
-use crate::decide::operation::procedure::Procedure;
+use crate::decide::operation::resumption::held_by;
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::Why;
 use crate::model::names::{Ordinal, Target};
@@ -54,15 +53,14 @@ impl<'a> OperationMessages<'a> {
     /// Of an operation that was started before.
     #[must_use]
     pub fn of_operation(target: &'a Target, operation: &Operation, flags: OwnFlags) -> Self {
-        let replicas = operation.task.own().and_then(Procedure::members);
+        let replicas = operation.task.members();
         Self { target, goal: operation.goal, ordinal: operation.ordinal(), replicas, words: None, flags }
     }
 }
 
 impl OperationMessages<'_> {
     fn line(&self, words: &str) -> String {
-        let words = words.split(' ').map(str::to_owned).collect();
-        self.flags.line(&NextCommand::Plugin(words), &self.target.namespace)
+        self.flags.line(&NextCommand::plugin(words), &self.target.namespace)
     }
 
     /// The pod, or the whole cluster.

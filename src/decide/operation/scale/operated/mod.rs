@@ -23,7 +23,9 @@ use crate::decide::operation::memo::Memo;
 use crate::decide::operation::operator;
 use crate::decide::operation::plan::{Begun, Decision, Plan, Refusal, Step};
 use crate::decide::operation::preflight::going;
-use crate::decide::operation::procedure::Procedure;
+use crate::decide::operation::procedure::{Completion, Procedure};
+use crate::decide::operation::scale::completion;
+use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -56,6 +58,20 @@ pub struct Operated {
 impl Procedure for Operated {
     fn decide(&self, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         decide(seen, memo, self)
+    }
+
+    fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
+        completion::scaled(seen, false)
+    }
+
+    fn abort_summary(&self, seen: &Snapshot, memo: &Memo, mut reverted: Completion) -> Completion {
+        let (name, replicas, before) = (&seen.target.name, seen.objects.stateful_set.replicas, memo.range.replicas);
+        if self.replicas < before && replicas < before {
+            reverted.message = format!(
+                "The scale of {name} was ended with {replicas} members: a replica that was removed returns only as a new one."
+            );
+        }
+        completion::with_kept(seen, reverted)
     }
 
     fn back(&self, seen: &Snapshot, memo: &Memo, _begun: &[Begun]) -> Decision {
