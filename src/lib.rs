@@ -68,8 +68,8 @@ fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Ex
         }
         Verb::Change(verb) => commands::operation::change(request, verb, process, printer),
         Verb::Pvc(Pvc { verb: PvcVerb::List(args) }) => commands::pvc::list(request, args, process, printer),
-        Verb::Pvc(Pvc { verb: PvcVerb::Prune(args) }) => commands::pvc::prune(request, args, process, printer),
-        Verb::Pvc(Pvc { verb: PvcVerb::Expand(args) }) => commands::pvc::expand(request, args, process, printer),
+        Verb::Pvc(Pvc { verb: PvcVerb::Prune(args) }) => commands::operation::prune(request, args, process, printer),
+        Verb::Pvc(Pvc { verb: PvcVerb::Expand(args) }) => commands::operation::expand(request, args, process, printer),
         Verb::Restore(args) => commands::operation::restore(request, args, process, printer),
         Verb::Backup(BackupArgs { verb: BackupVerb::Create(args) }) => commands::backup::create(request, args, process, printer),
         Verb::Backup(BackupArgs { verb: BackupVerb::List(args) }) => commands::backup::list(request, args, process, printer),

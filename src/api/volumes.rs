@@ -9,15 +9,12 @@ use serde::Deserialize;
 
 use crate::failure::Kind;
 use crate::model::fact::Fact;
-use crate::model::volumes::{StorageClass, Volume};
+use crate::model::volumes::{Mounts, StorageClass, Volume};
 
 use super::objects::{ByNamespace, Scope, by_namespace, list, listing};
 use super::raw::{self, Named};
 use super::trouble::Trouble;
 use super::{Api, ApiRequest};
-
-/// The pods that mount each PVC.
-type Mounts = BTreeMap<String, BTreeSet<String>>;
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -116,18 +113,6 @@ pub async fn volumes(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<Volume>> {
 /// The PVCs of one namespace, by name.
 pub async fn list_volumes(api: &Api, namespace: &str) -> Fact<Vec<Volume>> {
     volumes(api, Scope::Namespace(namespace)).await.map(|mut found| found.remove(namespace).unwrap_or_default())
-}
-
-/// One PVC. `None`: there is none of this name.
-pub async fn get_volume(api: &Api, namespace: &str, name: &str) -> Fact<Option<Volume>> {
-    let ask = ApiRequest {
-        verb: "get",
-        group: "/api/v1",
-        resource: "persistentvolumeclaims",
-        namespace: Some(namespace),
-        name: Some(name),
-    };
-    Fact::from(if_there(api.get::<RawClaim>(&ask).await).map(|claim| claim.map(RawClaim::into_model)).map_err(Into::into))
 }
 
 /// The names of all pods that mount each PVC, by namespace. A pod that has ended mounts nothing.

@@ -85,6 +85,8 @@ impl Hands<'_> {
                     Err(denied) => return Err(denied),
                 }
             }
+            Action::ExpandClaim { name, uid, from, to } => self.expand(&set.namespace, (name, uid), (from, to), dry_run).await?,
+            Action::ReadVolumes { ordinals } => return Box::pin(self.read_volumes(seen, ordinals, dry_run)).await,
             Action::Claim { ordinal, like, mark } => {
                 let claims = self.make_claims(set, *ordinal, *like, mark, dry_run).await?;
                 return Ok(Learned { claims, ..Learned::default() });

@@ -29,7 +29,7 @@ use crate::process::Pace;
 
 use super::act::Hands;
 use super::journal::{Held, Unwritten};
-use super::operation::check;
+use super::operation::check_for;
 use super::sst_account;
 
 pub struct Preparation<'a> {
@@ -74,14 +74,14 @@ impl Preparation<'_> {
             let beginning = self.intent.begin(seen, &custody, stopped).map_err(unseen);
             if self.waited { beginning.map(Beginning::after_waiting) } else { beginning }
         };
-        let mut seen = check(self.api, self.target, self.depth, None).await?;
+        let mut seen = check_for(goal, self.api, self.target, self.depth, None).await?;
         let mut beginning = begin(&seen)?;
         if matches!(beginning, Beginning::Begin(..)) {
             if goal.settles(&seen) {
                 tokio::time::sleep(self.pace.settle).await;
             }
             if !goal.is_urgent() {
-                seen = check(self.api, self.target, self.depth, None).await?;
+                seen = check_for(goal, self.api, self.target, self.depth, None).await?;
             }
             if goal.effect() == Effect::MovesPrimary {
                 Box::pin(binary_logs(self.api, &mut seen, self.depth)).await;
@@ -161,7 +161,16 @@ impl Preparation<'_> {
 /// Another client began one at the same moment, or the journal cannot be written.
 pub async fn take(held: &mut Held<'_>, set: &Value, operation: &Operation) -> Result<(), Unwritten> {
     let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
-    held.write(|journal| journal.begin(uid, operation.clone())).await
+    let earlier = held.journal.clone();
+    loop {
+        let written = held.write(|journal| journal.begin(uid, operation.clone())).await;
+        if !matches!(written, Err(Unwritten::TakenOver(_)))
+            || held.refresh().await.is_err()
+            || !held.journal.has_yielded_since(&earlier)
+        {
+            return written;
+        }
+    }
 }
 
 /// Waits until the heartbeat has not changed for long enough (safety E1).

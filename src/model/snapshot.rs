@@ -17,6 +17,7 @@ use super::server::Server;
 use super::source::address_in;
 use super::start_failure::FailedStart;
 use super::undertaking::Undertaking;
+use super::volumes::VolumeFacts;
 
 /// One check of one cluster. Fixtures, bundles and replay are this value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -33,6 +34,9 @@ pub struct Snapshot {
     /// Containers that do not keep running, and the reasons in their logs. Optional.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_starts: Vec<FailedStart>,
+    /// Only operations on PVCs read these.
+    #[serde(skip)]
+    pub storage: Box<VolumeFacts>,
 }
 
 /// What the API server returned. Everything except the StatefulSet is optional: without a permission it is unknown.

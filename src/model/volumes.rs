@@ -1,6 +1,6 @@
 //! PVCs with everything that expansion and deletion depend on, and the contents of a data directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use jiff::Timestamp;
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::disk::{Disk, ServerProcess, StateFile};
+use super::fact::{Fact, Why};
 use super::gtid::GtidState;
 
 /// A `PersistentVolumeClaim`.
@@ -35,6 +36,19 @@ pub struct Volume {
 }
 
 impl Volume {
+    /// `policies`: by `PersistentVolume`.
+    #[must_use]
+    pub fn reclaim_policy(&self, policies: &Fact<BTreeMap<String, String>>) -> Fact<String> {
+        match (&self.volume, policies.known()) {
+            (None, _) => Fact::Unknown(Why::Failed("it has no volume".to_owned())),
+            (Some(name), Ok(policies)) => policies
+                .get(name)
+                .cloned()
+                .map_or_else(|| Fact::Unknown(Why::Failed(format!("there is no PersistentVolume {name}"))), Fact::Known),
+            (Some(_), Err(why)) => Fact::Unknown(why.clone()),
+        }
+    }
+
     /// Whether Kubernetes reports that it is being expanded.
     #[must_use]
     pub fn grows(&self) -> bool {
@@ -46,6 +60,34 @@ impl Volume {
     #[must_use]
     pub fn cannot_grow(&self) -> Option<&str> {
         self.resize.as_deref().filter(|status| status.ends_with("Infeasible"))
+    }
+}
+
+/// The pods that mount each PVC.
+pub type Mounts = BTreeMap<String, BTreeSet<String>>;
+
+/// The PVCs of a StatefulSet, and what their deletion or expansion depends on.
+#[derive(Clone, Debug, PartialEq)]
+pub struct VolumeFacts {
+    pub volumes: Fact<Vec<Volume>>,
+    pub mounts: Fact<Mounts>,
+    /// Reclaim policies by `PersistentVolume`.
+    pub reclaim: Fact<BTreeMap<String, String>>,
+    /// By name. `Known(None)`: there is no such class.
+    pub classes: BTreeMap<String, Fact<Option<StorageClass>>>,
+    /// The size in each claim template.
+    pub template_sizes: BTreeMap<String, String>,
+}
+
+impl Default for VolumeFacts {
+    fn default() -> Self {
+        Self {
+            volumes: Fact::Unknown(Why::NotAsked),
+            mounts: Fact::Unknown(Why::NotAsked),
+            reclaim: Fact::Unknown(Why::NotAsked),
+            classes: BTreeMap::new(),
+            template_sizes: BTreeMap::new(),
+        }
     }
 }
 

@@ -35,6 +35,7 @@ pub fn snapshot(set: StatefulSet, pods: Vec<Pod>, taken: Timestamp) -> Snapshot 
         members,
         last_starts: BTreeMap::new(),
         failed_starts: Vec::new(),
+        storage: Box::default(),
     }
 }
 

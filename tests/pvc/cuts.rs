@@ -1,8 +1,10 @@
-//! The plugin dies after a request that changes something, or loses its response: the same command, run again, leads to the same
-//! end.
+//! The plugin dies after a request that changes something, or loses its response: `operation resume` and the same command, run again,
+//! lead to the same end.
 
 use super::*;
 use crate::support::cuts::points;
+
+const RESUME: &[&str] = &["operation", "resume", "db", "-y"];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fate {
@@ -44,7 +46,7 @@ async fn every_cut(args: &[&str], world: impl Fn() -> Shared, holds: impl Fn(&Sh
     assert_eq!(run_quickly(&server, args).await.exit, 0);
     let changes = *count.lock().unwrap();
     assert!(changes > 3, "{changes} changes");
-    for fate in [Fate::Dies, Fate::Lost, Fate::Never] {
+    for (fate, resumes) in [(Fate::Dies, true), (Fate::Dies, false), (Fate::Lost, false), (Fate::Never, false)] {
         for number in points(changes) {
             let world = world();
             let (server, _) = serve(&world, number, fate).await;
@@ -53,7 +55,7 @@ async fn every_cut(args: &[&str], world: impl Fn() -> Shared, holds: impl Fn(&Sh
             let jobs: Vec<String> = world.lock().helpers.alive().into_iter().map(str::to_owned).collect();
             jobs.iter().for_each(|job| world.lock().helpers.end(job));
             let clean = world.serve().await;
-            let again = run_quickly(&clean, args).await;
+            let again = run_quickly(&clean, if resumes { RESUME } else { args }).await;
             let told = format!("{fate:?} {number}\n{}\n--- again\n{}", first.text(&server), again.text(&clean));
             assert_eq!(again.exit, 0, "{told}");
             holds(&world, &told);
@@ -92,4 +94,52 @@ async fn an_expansion_that_was_cut_off_is_run_again() {
         assert!((0..3).all(|ordinal| volumes.size(ordinal) == (2, 2)) && volumes.growing.is_empty(), "{told}");
     })
     .await;
+}
+
+/// A prune that has died just before its second deletion.
+async fn half_pruned() -> Shared {
+    let world = scaled_in();
+    let own = world.clone();
+    let server = Server::start(
+        move |request| if deleted(&own).is_empty() { own.answer(request) } else { Answer::error(401, "Unauthorized") },
+    )
+    .await;
+    assert_ne!(run_quickly(&server, &["pvc", "prune", "db", "-y"]).await.exit, 0);
+    assert_eq!(deleted(&world), ["data-db-3"]);
+    world
+}
+
+#[tokio::test]
+async fn a_resumed_prune_reads_the_volumes_again() {
+    let world = half_pruned().await;
+    world.lock().cluster("db").as_galera().put_foreign(4, 90_000);
+    let (exit, json) = document(&world, RESUME).await;
+    assert_eq!((exit, results(&json)), (0, vec![("data-db-3", "deleted"), ("data-db-4", "kept")]), "{json:#}");
+    assert_nothing_is_left(&world);
+}
+
+#[tokio::test]
+async fn an_aborted_prune_keeps_the_remaining_volumes() {
+    let world = half_pruned().await;
+    assert!(played(&world, &["operation", "show", "db"], 0).await.stdout.contains("pvc prune"));
+    let run = played(&world, &["operation", "abort", "db", "-y"], 0).await;
+    assert_eq!(run.stdout, "1 volume of db was deleted, 1 was not deleted.\n");
+    assert_eq!(deleted(&world), ["data-db-3"]);
+    assert_nothing_is_left(&world);
+}
+
+#[tokio::test]
+async fn a_running_expansion_does_not_delay_another_operation() {
+    let world = World::with([Cluster::galera("shop", "db", 3).controlled(false)]);
+    world.lock().cluster("db").volumes.stuck = Some(0);
+    let stopping = async {
+        for _ in (0..3000).take_while(|_| world.lock().cluster("db").volumes.size(0).0 == 1) {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+        played(&world, &["stop", "db", "-y"], 0).await
+    };
+    let ((exit, json), _) =
+        tokio::join!(document(&world, &["pvc", "expand", "db", "--size", "2Gi", "-y", "--timeout=1m"]), stopping);
+    assert_eq!((exit, &json["code"]), (5, &json!("MDB762")), "{json:#}");
+    assert_eq!(world.lock().cluster("db").volumes.size(1), (1, 1));
 }

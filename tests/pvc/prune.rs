@@ -204,7 +204,7 @@ async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
         // As soon as the first one is deleted.
         let server = Server::start(move |request| {
             let answer = own.answer(request);
-            if request.method == "DELETE" && request.path.ends_with("/data-db-3") {
+            if request.method == "DELETE" && request.path.ends_with("/data-db-3") && request.query("dryRun").is_none() {
                 change(&mut own.lock());
             }
             answer
@@ -224,10 +224,10 @@ async fn an_operation_that_was_begun_meanwhile_ends_it() {
     let world = scaled_in();
     let (own, other) = (world.clone(), world.serve().await);
     let begun = Arc::new(Mutex::new(false));
-    // While the volumes are read, another operation begins, and ends or dies: both change the journal.
+    // Just before it is written to the journal, another operation begins, and ends or dies: both change the journal.
     let server = Server::start(move |request| {
         let mut begun = begun.lock().unwrap();
-        if !*begun && request.method == "DELETE" && request.path.contains("/jobs/") {
+        if !*begun && request.method == "POST" && request.path.ends_with("/configmaps") {
             *begun = true;
             let map = json!({
                 "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "kubectl-mariadb.db", "labels": {} },

@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::api::Api;
 use crate::decide::operation::action::Checks;
 use crate::decide::operation::bootstrap::bootstrap_name;
+use crate::decide::operation::goal::Goal;
 use crate::decide::operation::journal::{Operation, Outcome};
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
 use crate::decide::operation::primary_move::needs_logs;
@@ -103,6 +104,26 @@ pub async fn check(api: &Api, target: &Target, depth: Depth, bootstrap_node: Opt
     Ok(seen)
 }
 
+/// The same, with what only operations with this goal require.
+///
+/// # Errors
+/// As [`check`].
+pub async fn check_for(
+    goal: Goal,
+    api: &Api,
+    target: &Target,
+    depth: Depth,
+    bootstrap_node: Option<Ordinal>,
+) -> Result<Snapshot, Failure> {
+    let mut seen = Box::pin(check(api, target, depth, bootstrap_node)).await?;
+    match goal {
+        Goal::Prune => Box::pin(observe::storage::for_deletion(api, &mut seen, depth)).await,
+        Goal::Expand => Box::pin(observe::storage::for_expansion(api, &mut seen)).await?,
+        _ => {}
+    }
+    Ok(seen)
+}
+
 impl Run<'_> {
     /// Carries out the operation in `held`, as far as possible.
     pub async fn carry_out(&self, held: &mut Held<'_>, tell: &mut dyn FnMut(&OperationEvent<'_>)) -> OperationEnd {
@@ -131,6 +152,10 @@ impl Run<'_> {
         let Some(seen) = seen else { return Ok(()) };
         let operation = Box::pin(self.notice(held, operation, &seen)).await?;
         let stop = self.interrupts.get() > 0 || operation.stop_asked;
+        if stop && operation.goal.yields() {
+            let after = operation.begun.last().map(|begun| begun.id.clone());
+            return Err(leave(held, OperationEnd::Stopped { after }).await);
+        }
         if stop && !progress.told {
             progress.told = true;
             tell(&OperationEvent::WillStop);
@@ -206,6 +231,7 @@ impl Run<'_> {
         let kept = held.write(|journal| {
             if let Some(current) = &mut journal.current {
                 current.memo.departures.clone_from(&operation.memo.departures);
+                current.task.clone_from(&operation.task);
             }
         });
         kept.await.map_err(unwritten)?;
@@ -224,7 +250,7 @@ impl Run<'_> {
             if let Task::Switchover(own) = &operation.task { own.failed.as_ref().filter(|_| own.is_urgent()) } else { None };
         let pod_timeout = if urgent.is_some() { self.depth.pod_timeout / 3 } else { self.depth.pod_timeout };
         let depth = Depth { pod_timeout, ..self.depth };
-        match check(self.api, self.target, depth, operation.memo.bootstrap_node.map(|bootstrap_node| bootstrap_node.ordinal))
+        match check_for(operation.goal, self.api, self.target, depth, operation.memo.bootstrap_node.map(|node| node.ordinal))
             .await
         {
             Ok(mut seen) => {

@@ -78,7 +78,7 @@ impl Run<'_> {
         progress.disagrees();
         progress.waiting_for.clear();
         // If the process was suspended since the write, another client may have taken over (safety E1).
-        Ok(held.age() <= self.pace.silence / 2)
+        Ok(held.journal.current.as_ref().is_some_and(|operation| held.age() <= operation.lease(self.pace.silence)))
     }
 
     pub(super) fn hands(&self, held: &Held<'_>) -> Hands<'_> {

@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use crate::api::Api;
 use crate::api::deployments::{Deployment, deployments};
 use crate::api::objects::{ByNamespace, Scope, get_whole_stateful_set};
-use crate::api::volumes::{get_reclaim_policies, list_reclaim_policies, mounts, set_names};
+use crate::api::volumes::{get_reclaim_policies, list_reclaim_policies, mounts, set_names, volumes};
 use crate::api::writes::Denied;
 use crate::carry_out::helper::Helpers;
+use crate::carry_out::prepare::unseen;
 use crate::carry_out::{Consent, Mode};
-use crate::decide::helper::Helper;
+use crate::decide::helper::{Helper, Template};
 use crate::decide::unobserved;
 use crate::decide::volumes::list::{Entry, NamespaceVolumes, entries};
-use crate::decide::volumes::prune::{Mounts, leftovers, to_read};
+use crate::decide::volumes::prune::leftovers;
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Target;
@@ -21,8 +22,7 @@ use crate::model::target_name::TargetName;
 use crate::model::volumes::Volume;
 use crate::observe::{self, Depth, within};
 
-use super::read::{Read, read};
-use super::volumes_in;
+use super::{read, readers};
 
 pub struct Listing<'a> {
     pub api: &'a Api,
@@ -55,18 +55,31 @@ impl Listing<'_> {
     /// The StatefulSets, their pods or the PVCs could not be listed.
     pub async fn run(&self, agree: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent) -> Result<VolumeInventory, Failure> {
         let limit = self.depth.pod_timeout;
-        let volumes = volumes_in(self.api, self.scope).await?;
+        let volumes = volumes(self.api, self.scope).await.known().cloned().map_err(unlisted)?;
         let mounts = within(limit, mounts(self.api, self.scope)).await;
         let sets = within(limit, set_names(self.api, self.scope)).await;
-        let mut clusters = self.clusters(&volumes).await?;
-        let (mut unread, mut exits) = (Vec::new(), Vec::new());
+        let clusters = self.clusters(&volumes).await?;
+        let (mut inspected, mut unread, mut exits) = (BTreeMap::new(), Vec::new(), Vec::new());
         if self.inspect {
-            for cluster in &mut clusters {
+            for cluster in &clusters {
                 let volumes = volumes.get(&cluster.target.namespace).map_or(&[][..], Vec::as_slice);
                 let mounts = here(&mounts, &cluster.target.namespace);
-                let (why, exit) = Box::pin(self.inspected(cluster, volumes, &mounts, agree)).await?;
-                unread.extend(why);
-                exits.extend(exit);
+                let unused = leftovers(cluster, volumes, &mounts).into_iter().filter(|left| left.is_unused());
+                let ordinals: Vec<_> = unused.map(|left| left.ordinal).collect();
+                if ordinals.is_empty() {
+                    continue;
+                }
+                let set = get_whole_stateful_set(self.api, &cluster.target.namespace, &cluster.target.name).await?;
+                let template = Template { set: &cluster.objects.stateful_set, template: &set["spec"]["template"] };
+                let plan = readers(self.api, cluster, template, &ordinals).await;
+                if let Some((why, exit)) = Box::pin(self.hindrance(&cluster.target, &plan.helpers, agree)).await {
+                    unread.push(format!("{}: {why}", cluster.target.name));
+                    exits.push(exit);
+                } else {
+                    inspected.extend(
+                        read(self.helpers, plan).await.into_iter().map(|(ordinal, files)| (cluster.pod_name(ordinal), files)),
+                    );
+                }
             }
         }
         let reclaim = within(limit, self.reclaim_policies(&volumes)).await;
@@ -77,7 +90,18 @@ impl Listing<'_> {
                 let (mounts, sets) = (here(&mounts, namespace), here(&sets, namespace));
                 let mut each = clusters.chunk_by(|a, b| a.target.namespace == b.target.namespace);
                 let clusters = each.find(|some| some[0].target.namespace == *namespace).unwrap_or_default();
-                entries(&NamespaceVolumes { namespace, clusters, volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim }, only)
+                entries(
+                    &NamespaceVolumes {
+                        namespace,
+                        clusters,
+                        inspected: &inspected,
+                        volumes,
+                        mounts: &mounts,
+                        sets: &sets,
+                        reclaim: &reclaim,
+                    },
+                    only,
+                )
             })
             .collect();
         if let (Some(only), true, true) = (only, entries.is_empty(), clusters.is_empty()) {
@@ -126,53 +150,34 @@ impl Listing<'_> {
         get_reclaim_policies(self.api, names).await
     }
 
-    /// Adds what helper pods read to the members of `cluster`. Returns why nothing was read, and the exit code for that.
-    async fn inspected(
+    /// Why these helper pods are not created, and the exit code for that. All are checked by a dry run before `agree` is called.
+    async fn hindrance(
         &self,
-        cluster: &mut Snapshot,
-        volumes: &[Volume],
-        mounts: &Fact<Mounts>,
+        target: &Target,
+        helpers: &[Helper],
         agree: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent,
-    ) -> Result<(Option<String>, Option<Exit>), Failure> {
-        let left = leftovers(cluster, volumes, mounts);
-        let to_read = to_read(cluster, &left);
-        if to_read.members.len() == cluster.members.len() {
-            return Ok((None, None));
+    ) -> Option<(String, Exit)> {
+        helpers.first()?;
+        let denied = if self.mode == Mode::Plan { BTreeMap::new() } else { self.helpers.prove(helpers).await };
+        if !denied.is_empty() {
+            let exit =
+                if denied.values().any(|why| matches!(why, Denied::Forbidden(_))) { Exit::Forbidden } else { Exit::Unobserved };
+            let reason = |helper: &Helper| Some(format!("{}: {}", helper.name, Why::from(denied.get(&helper.ordinal)?.clone())));
+            let reasons: Vec<String> = helpers.iter().filter_map(reason).collect();
+            return Some((format!("the API server would reject a helper pod: {}", reasons.join("; ")), exit));
         }
-        let target = cluster.target.clone();
-        let set = get_whole_stateful_set(self.api, &target.namespace, &target.name).await?;
-        let mut agree = async |helpers: &[Helper]| agree(&target, helpers).await;
-        let name = &cluster.target.name;
-        let why = match Box::pin(read(self.api, &to_read, &set, self.depth, self.helpers, self.mode, &mut agree)).await? {
-            Read::Files(files) => {
-                for (ordinal, files) in files {
-                    let mut member = to_read.members[&ordinal].clone();
-                    member.files = files;
-                    cluster.members.insert(ordinal, member);
-                }
-                return Ok((None, None));
-            }
-            Read::Planned(helpers) => {
-                let names: Vec<&str> = helpers.iter().map(|helper| helper.name.as_str()).collect();
-                (format!("{name}: would be read by {}", names.join(", ")), None)
-            }
-            Read::Denied(denied) => {
-                let exit = if denied.iter().any(|(_, why)| matches!(why, Denied::Forbidden(_))) {
-                    Exit::Forbidden
-                } else {
-                    Exit::Unobserved
-                };
-                let why: Vec<String> =
-                    denied.into_iter().map(|(helper, why)| format!("{}: {}", helper.name, Why::from(why))).collect();
-                (format!("{name}: the API server would reject a helper pod: {}", why.join("; ")), Some(exit))
-            }
-            Read::Declined => (format!("{name}: left-over volumes were not read"), Some(Exit::Declined)),
-            Read::NoTerminal => {
-                let why = format!("{name}: left-over volumes were not read, because there is no terminal to ask at; add -y");
-                (why, Some(Exit::Refused))
-            }
-        };
-        Ok((Some(why.0), why.1))
+        if self.mode != Mode::Do {
+            let names: Vec<&str> = helpers.iter().map(|helper| helper.name.as_str()).collect();
+            return Some((format!("would be read by {}", names.join(", ")), Exit::Ok));
+        }
+        match agree(target, helpers).await {
+            Consent::Given => None,
+            Consent::Declined => Some(("left-over volumes were not read".to_owned(), Exit::Declined)),
+            Consent::NoTerminal => Some((
+                "left-over volumes were not read, because there is no terminal to ask at; add -y".to_owned(),
+                Exit::Refused,
+            )),
+        }
     }
 }
 
@@ -195,4 +200,13 @@ fn worst(exits: impl Iterator<Item = Exit>) -> Exit {
     const WORST_FIRST: [Exit; 4] = [Exit::Forbidden, Exit::Unobserved, Exit::Refused, Exit::Declined];
     let exits: Vec<Exit> = exits.collect();
     WORST_FIRST.into_iter().find(|exit| exits.contains(exit)).unwrap_or(Exit::Ok)
+}
+
+fn unlisted(why: &Why) -> Failure {
+    match why {
+        Why::Forbidden(permission) => {
+            Failure::new(Kind::Forbidden, "listing PVCs is forbidden").hint(format!("you need the permission to {permission}"))
+        }
+        why => unseen(why.clone()),
+    }
 }

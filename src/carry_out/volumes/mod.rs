@@ -1,153 +1,67 @@
-//! `pvc …`: lists PVCs, deletes left-over ones, and expands volumes, one at a time.
+//! Reads volumes that no pod mounts (safety C), and expands PVCs.
 
-pub mod expand;
-mod guard;
 pub mod list;
-pub mod prune;
-pub mod read;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde_json::json;
+
 use crate::api::Api;
-use crate::api::objects::{ByNamespace, Scope};
-use crate::api::volumes::{get_reclaim_policies, list_mounts, list_volumes, volumes};
-use crate::decide::finding::{NextCommand, Rule};
-use crate::decide::operation::plan::{Loss, Refusal};
-use crate::decide::volumes::prune::Mounts;
-use crate::failure::{Exit, Failure, Kind};
+use crate::api::writes::{Denied, Resource, patch};
+use crate::decide::helper::{HelperPlan, Template, inspections_of};
+use crate::decide::operation::learned::Learned;
+use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::model::volumes::Volume;
-use crate::observe::within;
+use crate::model::snapshot::Snapshot;
+use crate::observe;
 
-use super::prepare::unseen;
+use super::act::Hands;
+use super::helper::Helpers;
 
-/// The result of such a command.
-pub enum VolumesEnd {
-    /// Nothing was changed.
-    Refused(Refusal),
-    Report(VolumeReport),
-}
+/// The time limit for finding the nodes of the volumes. Without them, a helper pod for a dead node is waited for in vain.
+const NODES_LIMIT: Duration = Duration::from_secs(3);
 
-/// The result for each volume.
-#[derive(Clone, Debug)]
-pub struct VolumeReport {
-    pub outcome: VolumeOutcome,
-    /// One sentence.
-    pub message: String,
-    /// Why it stopped early.
-    pub rule: Option<&'static Rule>,
-    pub items: Vec<Item>,
-    pub notes: Vec<String>,
-    pub next: Vec<NextCommand>,
-}
+impl Hands<'_> {
+    pub(super) async fn read_volumes(&self, seen: &Snapshot, ordinals: &[Ordinal], dry_run: bool) -> Result<Learned, Denied> {
+        let set = &seen.objects.stateful_set;
+        let plan = readers(self.api, seen, self.template(set), ordinals).await;
+        let pods = match self.helpers(set, &plan.helpers, dry_run).await {
+            Ok(Some(pods)) => pods,
+            // `get jobs` is optional here: without it, the Jobs of an earlier run are not waited for.
+            Err(Denied::Forbidden(_)) if !dry_run => Helpers::new(self.api, &set.namespace, self.clock, self.check),
+            other => return other.map(|_| Learned::default()),
+        };
+        Ok(Learned { volumes: read(&pods, plan).await, left: pods.remove_all().await, ..Learned::default() })
+    }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VolumeOutcome {
-    Done,
-    NothingToDo,
-    Planned,
-    /// Of a dry run: the API server would reject it.
-    Denied,
-    Declined,
-    NoTerminal,
-    /// The cluster changed before the end.
-    Stopped,
-    TimedOut,
-    Failed,
-}
-
-impl VolumeOutcome {
-    #[must_use]
-    pub const fn exit(self) -> Exit {
-        match self {
-            Self::Done | Self::NothingToDo | Self::Planned => Exit::Ok,
-            Self::Declined => Exit::Declined,
-            Self::NoTerminal | Self::Stopped => Exit::Refused,
-            Self::TimedOut => Exit::TimedOut,
-            Self::Denied | Self::Failed => Exit::Failed,
-        }
+    /// No change by another client is overwritten (safety E4).
+    pub(super) async fn expand(
+        &self,
+        namespace: &str,
+        (name, uid): (&str, &str),
+        (from, to): (&str, &str),
+        dry_run: bool,
+    ) -> Result<(), Denied> {
+        let path = "/spec/resources/requests/storage";
+        let operations = json!([
+            {"op": "test", "path": "/metadata/uid", "value": uid},
+            {"op": "test", "path": path, "value": from},
+            {"op": "replace", "path": path, "value": to},
+        ]);
+        patch(self.api, Resource::Claims, namespace, name, &operations, dry_run).await.map(drop)
     }
 }
 
-/// One PVC.
-#[derive(Clone, Debug)]
-pub struct Item {
-    pub volume: Volume,
-    pub ordinal: Ordinal,
-    pub did: Did,
-    pub because: String,
-    /// The loss that has to be accepted before it is deleted.
-    pub loss: Option<Loss>,
-    /// `persistentVolumeReclaimPolicy` of its volume.
-    pub reclaim: Fact<String>,
-    /// The response of the API server to a dry run of the change.
-    pub server: Option<Result<(), Why>>,
+async fn readers(api: &Api, seen: &Snapshot, template: Template<'_>, ordinals: &[Ordinal]) -> HelperPlan {
+    let homes = Box::pin(observe::homes(api, seen, ordinals.iter().copied(), NODES_LIMIT)).await;
+    inspections_of(seen, template, ordinals, &homes)
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Did {
-    Deleted,
-    /// The API server has accepted the deletion, but the PVC still exists.
-    Going,
-    Kept,
-    WouldDelete,
-    /// A helper pod would read it first, and its contents decide.
-    WouldRead,
-    Expanded,
-    /// Its file system grows when a pod mounts it.
-    Pending,
-    WouldExpand,
-    Failed,
-    NotReached,
-}
-
-impl Item {
-    fn new(volume: &Volume, ordinal: Ordinal, did: Did, because: impl Into<String>) -> Self {
-        Self {
-            volume: volume.clone(),
-            ordinal,
-            did,
-            because: because.into(),
-            loss: None,
-            reclaim: Fact::Unknown(Why::NotAsked),
-            server: None,
-        }
-    }
-}
-
-/// Every PVC of the namespace, which is required.
-async fn needed_volumes(api: &Api, namespace: &str) -> Result<Vec<Volume>, Failure> {
-    list_volumes(api, namespace).await.known().cloned().map_err(|why| unlisted("its PVCs", why))
-}
-
-/// Every PVC of each namespace.
-async fn volumes_in(api: &Api, scope: Scope<'_>) -> Result<ByNamespace<Volume>, Failure> {
-    volumes(api, scope).await.known().cloned().map_err(|why| unlisted("PVCs", why))
-}
-
-/// Which pods mount which PVCs.
-async fn needed_mounts(api: &Api, namespace: &str) -> Result<Mounts, Failure> {
-    list_mounts(api, namespace).await.known().cloned().map_err(|why| unlisted("its pods", why))
-}
-
-fn unlisted(what: &str, why: &Why) -> Failure {
-    match why {
-        Why::Forbidden(permission) => Failure::new(Kind::Forbidden, format!("listing {what} is forbidden"))
-            .hint(format!("you need the permission to {permission}")),
-        why => unseen(why.clone()),
-    }
-}
-
-/// Adds the reclaim policy of each volume. Optional.
-async fn tell_reclaim(api: &Api, items: &mut [Item], limit: Duration) {
-    let names: BTreeSet<&str> = items.iter().filter_map(|item| item.volume.volume.as_deref()).collect();
-    let policies = within(limit, get_reclaim_policies(api, names)).await;
-    for item in items {
-        let name = item.volume.volume.clone().unwrap_or_default();
-        item.reclaim = policies.clone().known().map_err(Clone::clone).map_or_else(Fact::Unknown, |policies| {
-            policies.get(&name).cloned().map_or_else(|| Fact::Unknown(Why::Failed("it has no volume".to_owned())), Fact::Known)
-        });
-    }
+/// The files of every ordinal of the plan, or why they are unknown.
+async fn read(pods: &Helpers<'_>, plan: HelperPlan) -> BTreeMap<Ordinal, Fact<Disk>> {
+    let mut files = Box::pin(pods.inspect(&plan.helpers)).await;
+    files.extend(plan.impossible.into_iter().map(|(ordinal, why)| (ordinal, Fact::Unknown(Why::NotRunning(why)))));
+    files
 }

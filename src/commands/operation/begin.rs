@@ -15,9 +15,11 @@ use crate::cli::operation::{
     ChangeVerb, Failover, OfPod, RebuildArgs, RestartArgs, Routing, ScaleArgs, SwitchoverArgs, UpgradeArgs, Whole,
 };
 use crate::cli::pod_name::PodName;
-use crate::cli::write::DryRun;
+use crate::cli::pvc::{Expand, Prune};
+use crate::cli::write::{DryRun, Write};
 use crate::commands::cluster::{member, no_member};
 use crate::decide::operation::intent::Intent;
+use crate::decide::operation::journal::Outcome;
 use crate::decide::operation::memo::Choice;
 use crate::decide::operation::plan::Loss;
 use crate::decide::operation::prospect::Prospect;
@@ -27,6 +29,7 @@ use crate::decide::operation::{choice, rebuild as rebuilding, scale as scaling, 
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::target_name::TargetName;
+use crate::observe::{self, Depth};
 use crate::output::Printer;
 use crate::output::operation::{OperationMessages, OperationOutput, Progress};
 use crate::process::{Process, until_interrupted};
@@ -148,6 +151,32 @@ fn of_pod(
     whole(&intent(ordinal), request, &args, process, printer)
 }
 
+/// `pvc prune`.
+pub fn prune(request: &Request, args: &Prune, process: &mut Process, printer: &mut Printer) -> Exit {
+    of_claims(&Intent::Prune(accepted(&args.accept_data_loss)), request, (args.target.as_ref(), args.write), process, printer)
+}
+
+/// `pvc expand`.
+pub fn expand(request: &Request, args: &Expand, process: &mut Process, printer: &mut Printer) -> Exit {
+    of_claims(&Intent::Expand(args.size.clone()), request, (args.target.as_ref(), args.write), process, printer)
+}
+
+/// A command about PVCs, after a check that `mariadb/NAME` names a cluster of mariadb-operator.
+fn of_claims(
+    intent: &Intent,
+    request: &Request,
+    (named, write): (Option<&TargetName>, Write),
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    run(request, (named, write), process, printer, async |desk, api, target| {
+        if let Some(name @ TargetName::MariaDb(_)) = named {
+            Box::pin(observe::named(api, name, Depth { exec: false, ..desk.depth })).await?;
+        }
+        begin(desk, api, target, intent, false).await
+    })
+}
+
 /// The flag may be repeated, and each may name several losses.
 fn accepted(losses: &[String]) -> Option<Loss> {
     (!losses.is_empty()).then(|| Loss(losses.join("+")))
@@ -179,11 +208,19 @@ pub async fn begin(
     let first = async {
         loop {
             let set = whole_set(api, target).await?;
-            let held = Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
+            let mut held = Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
             let ready = match awaited(desk, &mut preparation, &set, &held).await? {
                 Prospect::Wait { why, limit, .. } if dry_run => return Ok(Err(told.would_wait(&why, limit))),
                 Prospect::Wait { why, limit, .. } => return Ok(Err(told.waited(&why, limit))),
                 Prospect::Nothing(why) => return Ok(Err(told.nothing(why))),
+                Prospect::Reached(task) => {
+                    // An earlier run was interrupted after its last step. If this write fails, the next operation takes its place.
+                    if !dry_run && held.journal.current.as_ref().is_some_and(|old| old.goal.yields() && old.goal == intent.goal())
+                    {
+                        held.end(Outcome::Replaced).await.ok();
+                    }
+                    return Ok(Err(told.about(&task).reached()));
+                }
                 Prospect::Refused(refusal) => return Ok(Err(told.refused(&refusal, false))),
                 Prospect::Ready(ready) => ready,
             };
@@ -201,13 +238,14 @@ pub async fn begin(
         Ok(found) => found,
         Err(answer) => return Ok(answer),
     };
+    let told = told.about(&ready.task);
     match desk.write.dry_run {
         DryRun::None => {}
         DryRun::Client => return Ok(told.planned(&ready.plan, None)),
         DryRun::Server => return Ok(told.planned(&ready.plan, Some(&answers))),
     }
     if let Some(failure) = told.not_accepted(&answers) {
-        return Err(failure);
+        return told.rejected(failure, &ready.plan, &answers);
     }
     if let Some(answer) = confirm(desk, &told, &ready.plan).await? {
         return Ok(answer);

@@ -15,7 +15,7 @@ use crate::cli::Request;
 use crate::cli::write::Write;
 use crate::commands::backup::save_errant;
 use crate::commands::cluster::changed_target;
-use crate::decide::operation::journal::Holder;
+use crate::decide::operation::journal::{Holder, Outcome};
 use crate::decide::operation::plan::Plan;
 use crate::decide::operation::task::Task;
 use crate::failure::{Exit, Failure, Kind};
@@ -98,6 +98,7 @@ pub fn shown(answer: Result<OperationOutput, Failure>, printer: &mut Printer) ->
         Ok(OperationOutput::Refused(refused)) => printer.show(&refused),
         Ok(OperationOutput::Planned(planned)) => printer.show(&planned),
         Ok(OperationOutput::Ended(ended)) => printer.show(&ended),
+        Ok(OperationOutput::Volumes(change)) => printer.show(&change),
         Err(failure) => printer.fail(&failure),
     }
 }
@@ -153,9 +154,14 @@ pub async fn carry_out(
             waiting.back();
         };
         match waiting.during(Box::pin(run.carry_out(held, &mut tell))).await {
-            // The recovery has elected a member: this plan is confirmed as well.
-            OperationEnd::Changed(plan) if recovers(held) => {
-                if confirm(desk, told, &plan).await?.is_some() {
+            // The files were read, and decide how it continues: this plan is confirmed as well.
+            OperationEnd::Changed(plan) if held.operation().is_some_and(|operation| operation.goal.reads_first()) => {
+                let told = &told.as_in(held);
+                if let Some(answer) = confirm(desk, told, &plan).await? {
+                    if told.goal.yields() {
+                        held.end(Outcome::Refused).await.ok();
+                        return Ok(answer);
+                    }
                     let begun = held.journal.current.iter().flat_map(|operation| &operation.begun).map(|step| step.id.clone());
                     return Ok(told.left_open(&begun.collect::<Vec<_>>()));
                 }
@@ -173,12 +179,19 @@ pub async fn carry_out(
             end => break end,
         }
     };
+    if told.goal.yields() && held.journal.current.is_some() && matches!(end, OperationEnd::Refused(_)) {
+        // `operation resume` would be refused again. If this write fails, the next operation takes its place.
+        held.end(Outcome::Aborted).await.ok();
+    }
     let Some(operation) = held.operation() else { return Ok(OperationMessages::nothing_to_resume(told.target)) };
     if let (OperationEnd::Done { seen, remarks }, Task::Switchover(switchover)) = (&mut end, &operation.task)
         && switchover.has_diverged(seen)
         && !operation.aborting
     {
         remarks.push(Box::pin(saved(desk.depth, api, seen, (switchover.from, switchover.to))).await);
+    }
+    if let Some(answer) = told.as_in(held).ended_volumes(&end).filter(|_| !operation.aborting) {
+        return answer;
     }
     match end {
         OperationEnd::Failed(failure) => Err(told.failed(failure, held.journal.current.as_ref())),
@@ -194,9 +207,4 @@ async fn saved(depth: Depth, api: &Api, seen: &mut Snapshot, servers: (Ordinal, 
         Ok(saved) => saved.summary(),
         Err(failure) => format!("Run `kubectl mariadb backup errant {pod} --to FILE` before the rebuild: {}.", failure.message),
     }
-}
-
-/// Also for a start whose bootstrap node ended (safety A8).
-pub fn recovers(held: &Held<'_>) -> bool {
-    held.journal.current.as_ref().is_some_and(|operation| operation.goal.elects())
 }

@@ -9,7 +9,7 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::objects::get_stateful_set;
 use crate::carry_out::journal::{Held, Unwritten, all};
-use crate::carry_out::operation::check;
+use crate::carry_out::operation::check_for;
 use crate::carry_out::prepare::{stands_still, unseen, whole_set};
 use crate::cli::Request;
 use crate::cli::operation::{Going, OperationVerb, TargetArgs};
@@ -29,7 +29,7 @@ use crate::process::{Process, run_async, until_interrupted};
 
 use desk::{Desk, carry_out, confirm, run, shown, untouched};
 
-pub use begin::{bootstrap, change, recover};
+pub use begin::{bootstrap, change, expand, prune, recover};
 pub use restore::restore;
 
 /// `operation …`.
@@ -79,12 +79,13 @@ async fn resume(desk: &mut Desk<'_>, api: &Api, target: &Target, abort: bool) ->
         }
     }
     let Some(mut operation) = held.journal.current.clone() else { return Ok(OperationMessages::nothing_to_resume(target)) };
-    let checking = check(api, target, desk.depth, operation.memo.bootstrap_node.map(|node| node.ordinal));
+    let checking = check_for(operation.goal, api, target, desk.depth, operation.memo.bootstrap_node.map(|node| node.ordinal));
     let seen = until_interrupted(desk.process.signals, Box::pin(checking)).await.map_err(untouched)?;
     let plan = match operation.resume(&seen, abort).map_err(unseen)? {
         Ok(plan) => plan,
         Err(refusal) => return Ok(told.refused(&refusal, true)),
     };
+    let told = told.about(&operation.task);
     if desk.write.dry_run != DryRun::None {
         return Ok(told.planned(&plan, None));
     }

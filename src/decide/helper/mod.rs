@@ -23,7 +23,7 @@ use crate::model::version::Version;
 
 pub use backups::{BACKUPS, DRILL, DrillVolume, claim_like, claim_size};
 pub use manifest::{CONTAINER, HELPER_LABEL, SET_LABEL, Template, selector};
-pub use plan::{HelperPlan, inspections, recoveries, taken, unread};
+pub use plan::{HelperPlan, inspections, inspections_of, recoveries, taken, unread};
 pub use seeder::{Renewal, finished, listens_to, way_to};
 pub use trial::TrialResult;
 

@@ -29,6 +29,17 @@ pub fn inspections(seen: &Snapshot, template: Template<'_>, homes: &BTreeMap<Str
     plan(seen, template, HelperKind::Inspect, unread(seen), homes)
 }
 
+/// A helper that reads the volume of each of these ordinals, which need not be members.
+#[must_use]
+pub fn inspections_of(
+    seen: &Snapshot,
+    template: Template<'_>,
+    ordinals: &[Ordinal],
+    homes: &BTreeMap<String, Node>,
+) -> HelperPlan {
+    plan(seen, template, HelperKind::Inspect, ordinals.iter().copied(), homes)
+}
+
 /// A helper for every one of `which`. Their files must be known.
 #[must_use]
 pub fn recoveries(seen: &Snapshot, template: Template<'_>, which: &BTreeSet<Ordinal>) -> HelperPlan {
@@ -44,10 +55,10 @@ fn plan(
 ) -> HelperPlan {
     let mut plan = HelperPlan::default();
     for ordinal in ordinals {
-        let Some(member) = seen.members.get(&ordinal) else { continue };
-        let datadir = member.files.known().ok().map(|disk| disk.datadir.as_str());
+        let member = seen.members.get(&ordinal);
+        let datadir = member.and_then(|member| member.files.known().ok()).map(|disk| disk.datadir.as_str());
         let helper = obstacle(seen, ordinal, member, kind, homes)
-            .map_or_else(|| template.helper(ordinal, kind, member.pod.as_ref(), datadir), Err);
+            .map_or_else(|| template.helper(ordinal, kind, member.and_then(|member| member.pod.as_ref()), datadir), Err);
         match helper {
             Ok(helper) => plan.helpers.push(helper),
             Err(why) => drop(plan.impossible.insert(ordinal, why)),
@@ -73,11 +84,11 @@ pub fn taken(seen: &Snapshot, ordinal: Ordinal) -> Option<String> {
 fn obstacle(
     seen: &Snapshot,
     ordinal: Ordinal,
-    member: &Member,
+    member: Option<&Member>,
     kind: HelperKind,
     homes: &BTreeMap<String, Node>,
 ) -> Option<String> {
-    if kind == HelperKind::Recover && runs(seen, member) {
+    if let Some(member) = member.filter(|member| kind == HelperKind::Recover && runs(seen, member)) {
         let name = database(seen, member).map_or("mariadb", |container| container.name.as_str());
         return Some(format!("container {name} runs: no position is recovered beside a server"));
     }
@@ -97,7 +108,7 @@ fn obstacle(
             return Some(format!("the volume of {name} is on node {node}, which {trouble}"));
         }
     }
-    let node = member.pod.as_ref()?.node.as_ref()?;
+    let node = member?.pod.as_ref()?.node.as_ref()?;
     let nodes = seen.objects.nodes.known().ok()?;
     match nodes.iter().find(|known| known.name == *node) {
         Some(known) => trouble(&known.ready).map(|trouble| format!("its node {node} {trouble}")),

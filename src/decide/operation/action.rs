@@ -146,6 +146,10 @@ pub enum Action {
     Reset { ordinal: Ordinal, datadir: String, pod: Option<String> },
     /// Deletes a PVC, only if it is still the one that was seen.
     DeleteClaim { name: String, uid: String },
+    /// Requests another size for a PVC, only if it still requests `from`.
+    ExpandClaim { name: String, uid: String, from: String, to: String },
+    /// Reads the volumes of ordinals that are no members with helper pods, as far as that is possible.
+    ReadVolumes { ordinals: Vec<Ordinal> },
     /// Creates the PVCs of a new ordinal, as large as those of `like`. `mark`: the operation that creates them.
     Claim { ordinal: Ordinal, like: Ordinal, mark: String },
     /// Copies the data of `donor`, and what it replicates from, to the empty volume of a new ordinal.
@@ -288,7 +292,10 @@ impl Action {
             | Self::Unpark { .. } => OBJECT,
             // The bootstrap pod does not exist before.
             Self::EndBootstrap { .. } => Nature { tested: false, ..OBJECT },
-            Self::Inspect { .. } | Self::Read { .. } | Self::TryStart { .. } | Self::Try { .. } => READ,
+            Self::ExpandClaim { .. } => Nature { kept: true, ..OBJECT },
+            Self::Inspect { .. } | Self::ReadVolumes { .. } | Self::Read { .. } | Self::TryStart { .. } | Self::Try { .. } => {
+                READ
+            }
             // It writes no more than any start of the server does.
             Self::Recover { .. } => Nature { changes: false, ..HELPER },
             Self::Write { .. }
@@ -318,6 +325,15 @@ impl Action {
             Self::Forget | Self::FinishPrimaryMove { .. } => Nature { checks: Checks::One, ..NOTE },
             Self::BeginPrimaryMove { .. } => Nature { checks: Checks::One, changes: false, ..NOTE },
             Self::Save { .. } => Nature { checks: Checks::Two, changes: false, ..NOTE },
+        }
+    }
+
+    /// The PVC that it deletes or expands.
+    #[must_use]
+    pub fn claim(&self) -> Option<&str> {
+        match self {
+            Self::DeleteClaim { name, .. } | Self::ExpandClaim { name, .. } => Some(name),
+            _ => None,
         }
     }
 

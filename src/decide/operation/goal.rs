@@ -37,6 +37,10 @@ pub enum Goal {
     Restore,
     /// The files of a backup in place of every data directory.
     Replace,
+    /// Left-over PVCs deleted, if the members have their data.
+    Prune,
+    /// Larger data volumes.
+    Expand,
 }
 
 /// What an operation does to the cluster.
@@ -54,6 +58,8 @@ pub enum Effect {
     MovesPrimary,
     /// Databases are replaced.
     Loads,
+    /// PVCs are changed, each independently of the others.
+    ChangesClaims,
 }
 
 impl Goal {
@@ -74,6 +80,8 @@ impl Goal {
             Self::Switchover => "switchover",
             Self::Failover => "failover",
             Self::Restore | Self::Replace => "restore",
+            Self::Prune => "pvc prune",
+            Self::Expand => "pvc expand",
         }
     }
 
@@ -88,7 +96,7 @@ impl Goal {
             Self::Scale => "complete it, then scale back",
             Self::Rebuild => "complete it, so that the member has complete data again",
             Self::Upgrade => "complete it, because a newer server has opened data, or the former state is unknown",
-            Self::Restart | Self::Switchover | Self::Failover | Self::Restore => "complete it",
+            Self::Restart | Self::Switchover | Self::Failover | Self::Restore | Self::Prune | Self::Expand => "complete it",
         }
     }
 
@@ -101,6 +109,7 @@ impl Goal {
             Self::Suspend | Self::Unsuspend => Effect::Steers,
             Self::Switchover | Self::Failover => Effect::MovesPrimary,
             Self::Restore => Effect::Loads,
+            Self::Prune | Self::Expand => Effect::ChangesClaims,
         }
     }
 
@@ -114,6 +123,13 @@ impl Goal {
     #[must_use]
     pub const fn gives_back(self) -> bool {
         matches!(self.effect(), Effect::Bootstraps | Effect::Loads)
+    }
+
+    /// Whether it leaves nothing incomplete after any step. Then it may end at any time, and any other operation may take its place: a slow
+    /// expansion must not delay a failover.
+    #[must_use]
+    pub const fn yields(self) -> bool {
+        matches!(self.effect(), Effect::ChangesClaims)
     }
 
     /// Whether the cluster is bootstrapped.
@@ -134,6 +150,12 @@ impl Goal {
         matches!(self, Self::Recover | Self::Bootstrap)
     }
 
+    /// Whether the steps are known only after the volumes were read, and are confirmed then.
+    #[must_use]
+    pub const fn reads_first(self) -> bool {
+        self.elects() || matches!(self, Self::Prune)
+    }
+
     /// Whether the first step relies on what servers report of each other: for 6.3 s after a network partition begins, both sides report
     /// Primary (safety G1).
     #[must_use]
@@ -142,7 +164,7 @@ impl Goal {
             Effect::Stops | Effect::MovesPods => true,
             Effect::MovesPrimary | Effect::Loads => !self.is_proven_by_positions(seen),
             Effect::Steers => self == Self::Unsuspend,
-            Effect::Bootstraps => false,
+            Effect::Bootstraps | Effect::ChangesClaims => false,
         }
     }
 

@@ -3,17 +3,21 @@
 use crate::model::custody::Custody;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::model::quantity::Quantity;
 use crate::model::snapshot::Snapshot;
 
 use super::beginning::Beginning;
 use super::goal::Goal;
 use super::journal::Operation;
+use super::plan::Loss;
 use super::preflight::{self, PreflightRequest};
 use super::replace::{ReplaceRequest, Replacing};
 use super::stopped::Stopped;
 use super::switchover::{Promotion, failover};
 use super::task::Task;
-use super::{choice, operator, rebuild, recover, restart, restore, scale, start, stop, suspension, switchover, upgrade};
+use super::{
+    choice, expand, operator, prune, rebuild, recover, restart, restore, scale, start, stop, suspension, switchover, upgrade,
+};
 
 /// A command that begins an operation, with its arguments.
 #[derive(Clone, Debug)]
@@ -32,6 +36,9 @@ pub enum Intent {
     Failover(failover::FailoverRequest),
     Restore(Box<restore::Replacement>),
     Replace(Box<ReplaceRequest>),
+    /// With the loss that is accepted.
+    Prune(Option<Loss>),
+    Expand(Quantity),
 }
 
 impl Intent {
@@ -52,6 +59,8 @@ impl Intent {
             Self::Failover(_) => Goal::Failover,
             Self::Restore(_) => Goal::Restore,
             Self::Replace(_) => Goal::Replace,
+            Self::Prune(_) => Goal::Prune,
+            Self::Expand(_) => Goal::Expand,
         }
     }
 
@@ -63,7 +72,9 @@ impl Intent {
             Self::Rebuild(asked) => Some(asked.ordinal),
             Self::Restart(only) => *only,
             Self::Stop | Self::Start | Self::Scale(_) | Self::Suspend | Self::Unsuspend | Self::Upgrade(_) => None,
-            Self::Switchover(_) | Self::Failover(_) | Self::Restore(_) | Self::Replace(_) => None,
+            Self::Switchover(_) | Self::Failover(_) | Self::Restore(_) | Self::Replace(_) | Self::Prune(_) | Self::Expand(_) => {
+                None
+            }
         }
     }
 
@@ -89,12 +100,14 @@ impl Intent {
             Self::Failover(asked) => asked.flags(),
             Self::Restore(asked) => asked.flags(),
             Self::Replace(asked) => asked.flags(),
+            Self::Prune(accepted) => accepted.as_ref().map_or_else(String::new, |loss| format!(" --accept-data-loss={}", loss.0)),
+            Self::Expand(size) => format!(" --size {size}"),
         };
         format!("{} {subject}{flags}", self.goal().verb())
     }
 
-    /// Whether it replaces an unfinished operation that no client carries out: an upgrade to another image, or a failover before any server
-    /// was promoted.
+    /// Whether it takes the place of an unfinished operation: one that yields, or, if no client carries it out, an upgrade to another image
+    /// or a failover before any server was promoted.
     #[must_use]
     pub fn replaces(&self, unfinished: &Operation) -> bool {
         let supersedes = match (self, &unfinished.task) {
@@ -102,7 +115,7 @@ impl Intent {
             (Self::Failover(_), Task::Switchover(old)) => old.is_urgent(),
             _ => false,
         };
-        supersedes && unfinished.holder.is_none() && !unfinished.aborting
+        unfinished.goal.yields() || (supersedes && unfinished.holder.is_none() && !unfinished.aborting)
     }
 
     /// Decides on the first check whether the operation begins, and returns what it keeps in the journal.
@@ -131,11 +144,11 @@ impl Intent {
         {
             return Ok(Beginning::Refuse(refusal));
         }
-        let beginning = self.of_its_kind(seen, stopped)?;
+        let beginning = self.of_its_kind(seen, custody, stopped)?;
         Ok(if goal.steers() { beginning.with(|memo| operator::steered(seen, memo)) } else { beginning })
     }
 
-    fn of_its_kind(&self, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<Task>, Why> {
+    fn of_its_kind(&self, seen: &Snapshot, custody: &Custody, stopped: Option<&Stopped>) -> Result<Beginning<Task>, Why> {
         Ok(match self {
             Self::Stop => stop::begin(seen, stopped)?.map(|()| Task::Stop(stop::Stopping)),
             Self::Start => start::begin(seen, stopped)?.map(|()| Task::Start(start::Starting)),
@@ -163,6 +176,10 @@ impl Intent {
             Self::Switchover(asked) => switchover::begin(asked, seen)?.map(|moves| Task::Switchover(Box::new(moves))),
             Self::Failover(asked) => failover::begin(asked, seen)?.map(|moves| Task::Switchover(Box::new(moves))),
             Self::Replace(asked) => Replacing::begin(asked, seen, stopped)?.map(|own| Task::Replacing(Box::new(own))),
+            Self::Prune(accepted) => {
+                prune::begin(accepted.as_ref(), seen, custody, stopped)?.map(|own| Task::Pruning(Box::new(own)))
+            }
+            Self::Expand(size) => expand::begin(size, seen)?.map(|own| Task::Expanding(Box::new(own))),
             Self::Restore(asked) => restore::begin(asked, seen).map(|restoring| Task::Restoring(Box::new(restoring))),
         })
     }

@@ -116,9 +116,12 @@ impl Operation {
         self.task.called_off(seen, &self.begun)
     }
 
-    /// Keeps in the memo what only this check shows. Returns whether there is any.
+    /// Keeps what only this check shows. Returns whether there is any.
     pub fn notice(&mut self, seen: &Snapshot) -> bool {
-        self.task.measures_stops() && departure::notice(&mut self.memo.departures, seen)
+        let before = self.task.clone();
+        self.task.notices(seen);
+        let departed = self.task.measures_stops() && departure::notice(&mut self.memo.departures, seen);
+        departed || self.task != before
     }
 
     /// The remarks at the end.
@@ -143,7 +146,7 @@ impl Operation {
     /// Whether it can still be aborted.
     #[must_use]
     pub fn can_abort(&self) -> bool {
-        !self.begun.iter().any(|step| step.no_return)
+        self.goal.yields() || !self.begun.iter().any(|step| step.no_return)
     }
 
     /// Notes that `step` begins now, and that those before it are done.
@@ -248,11 +251,22 @@ impl Journal {
         }
     }
 
+    /// The newest finished operation that did not yield to others.
+    fn last_lock(&self) -> Option<&Past> {
+        self.history.iter().find(|past| !past.goal.yields())
+    }
+
+    /// Whether only operations that yield have run since it was `earlier`.
+    #[must_use]
+    pub fn has_yielded_since(&self, earlier: &Self) -> bool {
+        self.current.as_ref().is_none_or(|operation| operation.goal.yields()) && self.last_lock() == earlier.last_lock()
+    }
+
     /// Whether the newest operation was an upgrade that ended at a partition, and the rollout is still held there.
     #[must_use]
     pub fn rests(&self, set: &StatefulSet) -> bool {
         let held = matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if partition > 0);
-        let last = self.history.first().filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
+        let last = self.last_lock().filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
         held && set.current_revision != set.update_revision && last.is_some() && self.current.is_none()
     }
 
@@ -282,7 +296,11 @@ impl Journal {
         let (goal, by, started) = (operation.goal, by.to_owned(), operation.started);
         let past = Past { goal, by, started, ended: at, outcome, steps, strategy, given_up: false, no_rolling_update };
         self.history.insert(0, past);
-        self.history.truncate(KEPT);
+        if self.history.len() > KEPT {
+            // A scheduled `pvc prune` must not displace the record of an upgrade that rests at a partition.
+            let minor = self.history.iter().rposition(|past| past.goal.yields()).filter(|index| *index > 0);
+            self.history.remove(minor.unwrap_or(KEPT));
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::decide::helper::TrialResult;
 use crate::model::backup::Dump;
 use crate::model::disk::Disk;
-use crate::model::fact::Why;
+use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::recovered::Recovered;
 use crate::model::version::Version;
@@ -22,6 +22,10 @@ pub struct Learned {
     pub files: BTreeMap<Ordinal, Disk>,
     /// Files that could not be read: of which pod, and why.
     pub unread: BTreeMap<Ordinal, (String, Why)>,
+    /// The files of volumes that belong to no member.
+    pub volumes: BTreeMap<Ordinal, Fact<Disk>>,
+    /// Jobs whose deletion is not confirmed.
+    pub left: Vec<String>,
     pub positions: BTreeMap<Ordinal, Recovered>,
     pub tried: Option<Tried>,
     pub trial: Option<TrialResult>,

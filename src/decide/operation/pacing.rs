@@ -56,7 +56,18 @@ impl Operation {
     #[must_use]
     pub fn checks_of_cluster(&self, seen: &Snapshot, joined: bool) -> Checks {
         let responding = seen.members.values().filter(|member| member.server.known().is_ok()).count();
-        if joined || responding < 2 || self.goal.is_proven_by_positions(seen) { Checks::Two } else { Checks::Apart }
+        if joined || responding < 2 || self.task.is_proven() || self.goal.is_proven_by_positions(seen) {
+            Checks::Two
+        } else {
+            Checks::Apart
+        }
+    }
+
+    /// How soon a step must follow its entry in the journal: later, another client may have taken over (safety E1). That takes `silence`.
+    /// The successor of an operation that yields begins at once, but checks the cluster for seconds before it uses a volume.
+    #[must_use]
+    pub fn lease(&self, silence: Duration) -> Duration {
+        if self.goal.yields() { Duration::from_secs(5).min(silence / 2) } else { silence / 2 }
     }
 
     /// How long [`Self::confirmed`] may fail. `None`: until the time limit of the command.

@@ -245,6 +245,12 @@ impl Refusal {
         Self { rule, summary: summary.into(), because: Vec::new(), by_hand: Vec::new(), may_pass: false }
     }
 
+    /// Summary and evidence in one line.
+    #[must_use]
+    pub fn reason(&self) -> String {
+        if self.because.is_empty() { self.summary.clone() } else { format!("{}: {}", self.summary, self.because.join("; ")) }
+    }
+
     #[must_use]
     pub const fn may_pass(mut self) -> Self {
         self.may_pass = true;

@@ -38,8 +38,8 @@ pub struct PreflightRequest {
 /// The refusals that operations share.
 pub fn anyone(request: &PreflightRequest, seen: &Snapshot, custody: &Custody) -> Option<Refusal> {
     match request.goal.effect() {
-        // It changes no object.
-        Effect::Loads => return None,
+        // They change no object that another controller writes.
+        Effect::Loads | Effect::ChangesClaims => return None,
         // Of the fields that other controllers write, it changes only selectors of Services.
         Effect::MovesPrimary => return owned(request.goal, seen).or_else(|| pointed_back(request, seen, custody)),
         Effect::Stops | Effect::Bootstraps | Effect::MovesPods | Effect::Steers => {}

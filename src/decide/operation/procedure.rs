@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use crate::decide::finding::NextCommand;
+use crate::decide::volumes::report::{VolumeOutcome, VolumeReport};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -28,6 +29,16 @@ pub trait Procedure {
     /// The result of an abort, if there is more to say than `reverted` does.
     fn abort_summary(&self, _seen: &Snapshot, _memo: &Memo, reverted: Completion) -> Completion {
         reverted
+    }
+
+    /// The result for each PVC of the cluster `name`, which is shown instead of any other. `why`: the reason for an early end.
+    fn volume_report(&self, _name: &str, _outcome: VolumeOutcome, _why: Option<&str>) -> Option<VolumeReport> {
+        None
+    }
+
+    /// Whether the remaining steps are safe even if a network partition has just begun, so that their checks need not be seconds apart.
+    fn is_proven(&self) -> bool {
+        false
     }
 
     /// The next step of an abort.
@@ -93,6 +104,9 @@ pub trait Procedure {
     fn remarks(&self, _seen: &Snapshot) -> Vec<String> {
         Vec::new()
     }
+
+    /// Keeps what a check shows, before it is decided on.
+    fn notices(&mut self, _seen: &Snapshot) {}
 
     /// Notes that a step begins.
     fn begins(&mut self, _step: &Step, _at: Timestamp) {}

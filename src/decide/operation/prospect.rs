@@ -14,7 +14,7 @@ use crate::model::snapshot::Snapshot;
 use super::action::Action;
 use super::beginning::Beginning;
 use super::decide;
-use super::goal::Goal;
+use super::goal::{Effect, Goal};
 use super::journal::{Holder, Journal, Operation};
 use super::memo::Memo;
 use super::plan::{Decision, Plan, Refusal};
@@ -23,6 +23,8 @@ use super::task::Task;
 pub enum Prospect {
     /// There is nothing to do, and why.
     Nothing(String),
+    /// Its goal is reached already.
+    Reached(Task),
     /// The cluster is expected to recover by itself: what is waited for, and the time limit.
     Wait {
         why: String,
@@ -55,11 +57,13 @@ impl Prospect {
         };
         journal.remind(&mut memo, &mut task);
         Ok(match decide(goal, &task, &seen, &memo)? {
-            Decision::Done => Self::Nothing(format!("there is nothing to do for {}", seen.target.name)),
+            Decision::Done => Self::Reached(task),
             Decision::Refuse(refusal) => Self::Refused(refusal),
             Decision::Wait { why, .. } => Self::Refused(busy(&seen.target, &why)),
             Decision::Go(mut plan) => {
-                plan.notes.extend(notes(custody));
+                if goal.effect() != Effect::ChangesClaims {
+                    plan.notes.extend(notes(custody));
+                }
                 Self::Ready(Box::new(Ready { goal, seen, memo, task, plan }))
             }
         })

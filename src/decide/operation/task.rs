@@ -5,7 +5,9 @@ use std::ops::{Deref, DerefMut};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::expand::Expanding;
 use super::procedure::Procedure;
+use super::prune::Pruning;
 use super::rebuild::Rebuild;
 use super::rebuild::replica::Renewed;
 use super::recover::Recovering;
@@ -42,11 +44,24 @@ pub enum Task {
     Switchover(Box<Switchover>),
     Restoring(Box<Restoring>),
     Replacing(Box<Replacing>),
+    Pruning(Box<Pruning>),
+    Expanding(Box<Expanding>),
 }
 
 /// The variants of [`Task`] with data, as the journal names them.
-const KINDS: [&str; 9] =
-    ["rebuild", "renewed", "upgrade", "restart", "scale", "operated", "switchover", "restoring", "replacing"];
+const KINDS: [&str; 11] = [
+    "rebuild",
+    "renewed",
+    "upgrade",
+    "restart",
+    "scale",
+    "operated",
+    "switchover",
+    "restoring",
+    "replacing",
+    "pruning",
+    "expanding",
+];
 
 /// An operation as the journal keeps it: the task is a field of the memo, where every release looks for it.
 #[must_use]
@@ -93,6 +108,8 @@ impl Deref for Task {
             Self::Switchover(own) => own.as_ref(),
             Self::Restoring(own) => own.as_ref(),
             Self::Replacing(own) => own.as_ref(),
+            Self::Pruning(own) => own.as_ref(),
+            Self::Expanding(own) => own.as_ref(),
         }
     }
 }
@@ -114,6 +131,8 @@ impl DerefMut for Task {
             Self::Switchover(own) => own.as_mut(),
             Self::Restoring(own) => own.as_mut(),
             Self::Replacing(own) => own.as_mut(),
+            Self::Pruning(own) => own.as_mut(),
+            Self::Expanding(own) => own.as_mut(),
         }
     }
 }

@@ -42,18 +42,7 @@ fn wanted<'a>(seen: &Snapshot, volumes: &'a [Volume], template: &str) -> Vec<(Or
         .collect()
 }
 
-/// The storage classes to be read.
-#[must_use]
-pub fn classes<'a>(seen: &Snapshot, volumes: &'a [Volume]) -> Vec<&'a str> {
-    let Some(template) = data_template(seen) else { return Vec::new() };
-    let found = wanted(seen, volumes, template).into_iter().filter_map(|(_, _, volume)| volume?.class.as_deref());
-    let mut classes: Vec<&str> = found.collect();
-    classes.sort_unstable();
-    classes.dedup();
-    classes
-}
-
-/// Decides before anything changes. `classes`: each of [`classes`] as it was read.
+/// Decides before anything changes. `classes`: those of the PVCs, by name.
 ///
 /// # Errors
 /// A class is not known.

@@ -9,17 +9,18 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::StatefulSet;
 use crate::model::quantity::Quantity;
 use crate::model::snapshot::{Member, Snapshot};
-use crate::model::volumes::{Holds, Volume};
+use crate::model::volumes::{Holds, Mounts, Volume};
 
 use super::belongs::{Belongs, By, belongs};
-use super::prune::{Fate, Leftover, Mounts, Survivors, apart, fate, leftovers, survivors};
+use super::prune::{Fate, Leftover, Survivors, apart, fate, leftovers, survivors};
 use super::{data_template, data_volume};
 
 /// What was read of one namespace.
 pub struct NamespaceVolumes<'a> {
     pub namespace: &'a str,
-    /// Clusters, with files of left-over volumes where they were read.
     pub clusters: &'a [Snapshot],
+    /// The files of left-over volumes that were read, by the name of their former pod.
+    pub inspected: &'a BTreeMap<String, Fact<Disk>>,
     pub volumes: &'a [Volume],
     pub mounts: &'a Fact<Mounts>,
     /// The names of all StatefulSets.
@@ -98,8 +99,8 @@ impl LeftoverAssessment {
     fn of(cluster: &Snapshot, seen: &NamespaceVolumes<'_>) -> Self {
         let mut leftovers = leftovers(cluster, seen.volumes, seen.mounts);
         for left in &mut leftovers {
-            if let Some(member) = cluster.members.get(&left.ordinal).filter(|member| member.pod.is_none()) {
-                left.files = member.files.clone();
+            if let Some(files) = seen.inspected.get(&left.pod) {
+                left.files = files.clone();
             }
         }
         Self { survivors: survivors(cluster), leftovers }
@@ -113,7 +114,7 @@ impl LeftoverAssessment {
             Err(why) => return VolumeVerdict::Keep(format!("the cluster is not healthy: {}", why.join("; "))),
         };
         match fate(left, apart(&self.leftovers, members), members, &[]) {
-            _ if left.files == Fact::Unknown(Why::NotAsked) && left.used_by.known().is_ok_and(BTreeSet::is_empty) => {
+            _ if left.files == Fact::Unknown(Why::NotAsked) && left.is_unused() => {
                 VolumeVerdict::Keep("its data was not read; --inspect reads it".to_owned())
             }
             Fate::Goes { because, .. } => VolumeVerdict::MayGo(because),
@@ -168,17 +169,11 @@ fn of(
             belongs.set
         )),
     };
-    let reclaim = match (&volume.volume, seen.reclaim.known()) {
-        (None, _) => Fact::Unknown(Why::Failed("it has no volume".to_owned())),
-        (Some(name), Ok(policies)) => policies
-            .get(name)
-            .cloned()
-            .map_or_else(|| Fact::Unknown(Why::Failed(format!("there is no PersistentVolume {name}"))), Fact::Known),
-        (Some(_), Err(why)) => Fact::Unknown(why.clone()),
-    };
-    let used = match member {
+    let reclaim = volume.reclaim_policy(seen.reclaim);
+    let files = seen.inspected.get(&belongs.ordinal.pod(&belongs.set)).or(member.map(|member| &member.files));
+    let used = match files {
         _ if !holds_data => Fact::Unknown(Why::Failed("it does not contain the data directory".to_owned())),
-        Some(member) => match member.files.known() {
+        Some(files) => match files.known() {
             Ok(files) => used(files, volume).into(),
             Err(why) => Fact::Unknown(why.clone()),
         },
@@ -187,7 +182,7 @@ fn of(
     let stands = match &belongs.by {
         _ if !holds_data => Stands::NoData,
         By::PodTemplate(_) if replicas > 1 => Stands::Unknown(Why::Failed(format!("{replicas} pods have their data on it"))),
-        _ => stands(member),
+        _ => stands(member, files),
     };
     Entry { namespace: seen.namespace.to_owned(), volume: volume.clone(), belongs, mounted_by, used, stands, reclaim, verdict }
 }
@@ -215,16 +210,16 @@ fn rescue(volume: &Volume, reclaim: &Fact<BTreeMap<String, String>>) -> Option<S
 }
 
 /// By the server or, if it does not run, by its files.
-fn stands(member: Option<&Member>) -> Stands {
-    let Some(member) = member else { return Stands::Unknown(Why::NotAsked) };
-    if let Ok(server) = member.server.known() {
+fn stands(member: Option<&Member>, files: Option<&Fact<Disk>>) -> Stands {
+    let Some(files) = files else { return Stands::Unknown(Why::NotAsked) };
+    if let Some(Ok(server)) = member.map(|member| member.server.known()) {
         return match server.galera.as_ref().map(|galera| (&galera.status, galera.status.last_committed)) {
             Some((status, Some(seqno))) => Stands::Galera { uuid: status.local_state_uuid, seqno },
             Some((_, None)) => Stands::Unknown(Why::Failed("the server does not report its last commit".to_owned())),
             None => Stands::Gtid(server.gtid.current_pos.to_string()),
         };
     }
-    match member.files.known().map(Holds::at_rest) {
+    match files.known().map(Holds::at_rest) {
         Ok(Holds::Nothing) => Stands::Empty,
         Ok(Holds::At { uuid, seqno, .. }) => Stands::Galera { uuid, seqno },
         Ok(logged @ Holds::Logged(_)) => Stands::Gtid(logged.to_string()),

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use crate::model::fact::Why;
 use crate::model::gtid::{Errant, Gtid, GtidList, GtidState};
 use crate::model::names::Ordinal;
@@ -13,7 +15,7 @@ use crate::model::topology::{Primary, Topology};
 const POD: &str = "{pod}";
 
 /// All servers log what they replicate, so a volume of the same StatefulSet has nothing that is not in its own log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BinlogHistory {
     /// What the primary has logged, by domain and server, since its first transaction.
     pub primary: GtidState,

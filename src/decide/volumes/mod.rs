@@ -5,6 +5,7 @@ pub mod expand;
 pub mod list;
 pub mod logs;
 pub mod prune;
+pub mod report;
 
 #[cfg(test)]
 mod properties;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::finding::Severity;
@@ -9,7 +10,7 @@ use crate::decide::operation::gates::together_or_arbitrated;
 use crate::decide::operation::plan::{Loss, Refusal};
 use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::operations as rules;
-use crate::decide::rules::volumes::{NOT_AS_WANTED, SURVIVORS_UNWELL, VOLUMES_STAY};
+use crate::decide::rules::volumes::{NOT_AS_WANTED, SURVIVORS_UNWELL};
 use crate::decide::settled::settled;
 use crate::decide::verdict::verdict;
 use crate::model::custody::Custody;
@@ -18,13 +19,10 @@ use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
-use crate::model::volumes::{Holds, Volume};
+use crate::model::volumes::{Holds, Mounts, Volume};
 
 use super::data_template;
 use super::logs::BinlogHistory;
-
-/// The pods that mount each PVC.
-pub type Mounts = BTreeMap<String, BTreeSet<String>>;
 
 /// The volumes of an ordinal that the StatefulSet no longer has.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,8 +38,17 @@ pub struct Leftover {
     pub files: Fact<Disk>,
 }
 
+impl Leftover {
+    /// Whether it is known that no pod uses it: only then is it read.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        self.used_by.known().is_ok_and(BTreeSet::is_empty)
+    }
+}
+
 /// The data that every remaining member has.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Survivors {
     /// Every write set of `state_uuid` up to `committed`.
     Galera { state_uuid: Uuid, committed: u64 },
@@ -86,26 +93,11 @@ pub fn leftovers(seen: &Snapshot, volumes: &[Volume], mounts: &Fact<Mounts>) -> 
     found.into_iter().map(leftover).collect()
 }
 
-/// The snapshot with a member for each left-over volume that no pod uses, so that helper pods can be planned for exactly these.
-#[must_use]
-pub fn to_read(seen: &Snapshot, leftovers: &[Leftover]) -> Snapshot {
-    let mut seen = seen.clone();
-    for member in seen.members.values_mut().filter(|member| matches!(member.files, Fact::Unknown(Why::NotRunning(_)))) {
-        member.files = Fact::Unknown(Why::NotAsked);
-    }
-    for left in leftovers.iter().filter(|left| left.used_by.known().is_ok_and(BTreeSet::is_empty)) {
-        let why = Why::NotRunning(format!("there is no pod {}", seen.pod_name(left.ordinal)));
-        let member = Member { pod: None, server: Fact::Unknown(why.clone()), files: Fact::Unknown(why) };
-        seen.members.insert(left.ordinal, member);
-    }
-    seen
-}
-
 /// Reasons in the StatefulSet itself, whatever the servers report.
 ///
 /// # Errors
 /// The settings of mariadb-operator are unknown.
-pub fn of_the_set(seen: &Snapshot, stopped: Option<&Stopped>, custody: &Custody) -> Result<Option<Refusal>, Why> {
+pub fn of_the_set(seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Option<Refusal>, Why> {
     let set = &seen.objects.stateful_set;
     let name = &set.name;
     if set.deletion.is_some() {
@@ -135,13 +127,19 @@ pub fn of_the_set(seen: &Snapshot, stopped: Option<&Stopped>, custody: &Custody)
             return Ok(Some(refused(summary, because).plugin(&format!("status {name}"))));
         }
     }
+    Ok(None)
+}
+
+/// The refusal if an autoscaler may add members.
+#[must_use]
+pub fn autoscaled(name: &str, custody: &Custody) -> Option<Refusal> {
     let scalers = custody.horizontal.known().into_iter().flatten();
     let scalers: Vec<_> = scalers.collect();
-    let Some(first) = scalers.first() else { return Ok(None) };
+    let first = scalers.first()?;
     let summary = format!("{} may add members to {name} at any moment, which would use the left-over volumes", first.told());
     let refusal = Refusal::new(&rules::AUTOSCALED, summary)
         .because(scalers.iter().map(|scaler| format!("target of {}: StatefulSet {name}", scaler.told())));
-    Ok(Some(scalers.iter().fold(refusal, |refusal, scaler| refusal.kubectl(&scaler.pause()))))
+    Some(scalers.iter().fold(refusal, |refusal, scaler| refusal.kubectl(&scaler.pause())))
 }
 
 /// The data that the members have, if all of them are healthy in this check.
@@ -149,11 +147,6 @@ pub fn of_the_set(seen: &Snapshot, stopped: Option<&Stopped>, custody: &Custody)
 /// # Errors
 /// What is wrong, a sentence each.
 pub fn survivors(seen: &Snapshot) -> Result<Survivors, Vec<String>> {
-    // Volumes whose files were read are not members: their data is no reason to call the cluster unhealthy.
-    let mut seen = seen.clone();
-    let set = seen.objects.stateful_set.clone();
-    seen.members.retain(|ordinal, member| set.wants(*ordinal) || member.pod.is_some());
-    let seen = &seen;
     let mut wrong: Vec<String> =
         seen.expected().filter_map(|(ordinal, member)| unwell(&seen.pod_name(ordinal), member)).collect();
     // Failed backups do not matter for these volumes.
@@ -298,7 +291,8 @@ pub fn fate(left: &Leftover, apart: Option<&Leftover>, survivors: &Survivors, ac
     };
     let name = left.claims.first().map_or("", |claim| claim.name.as_str());
     let loss = Loss(format!("{name}:{what}"));
-    if accepted.contains(&loss) {
+    // One value of the flag may name several volumes, and one volume several GTID ranges.
+    if loss.parts().all(|part| accepted.iter().flat_map(Loss::parts).any(|accepted| accepted == part)) {
         return Fate::Goes { because: format!("its loss was accepted; {because}"), loss: Some(loss) };
     }
     Fate::Stays { because, loss: Some(loss) }
@@ -332,33 +326,4 @@ fn beyond(uuid: Uuid, seqno: u64, alone: bool, apart: Option<&Leftover>, survivo
 /// Without a position, the uid of the PVC identifies the loss, so that it fits no other one.
 fn unknown(left: &Leftover) -> String {
     format!("unknown:{}", left.claims.first().map_or("", |claim| claim.uid.as_str()))
-}
-
-/// The refusal if no left-over volume can be deleted.
-#[must_use]
-pub fn all_stay(seen: &Snapshot, judged: &[(Leftover, Fate)]) -> Refusal {
-    let name = &seen.target.name;
-    let names = |left: &Leftover| left.claims.iter().map(|claim| claim.name.clone()).collect::<Vec<_>>().join(", ");
-    let stays: Vec<(String, &String, Option<&Loss>)> = judged
-        .iter()
-        .filter_map(|(left, fate)| match fate {
-            Fate::Stays { because, loss } => Some((names(left), because, loss.as_ref())),
-            Fate::Goes { .. } => None,
-        })
-        .collect();
-    let what: Vec<&str> = stays.iter().map(|(name, ..)| name.as_str()).collect();
-    let summary = format!("no left-over volume of {name} can be deleted: {}", what.join(", "));
-    let refusal = Refusal::new(&VOLUMES_STAY, summary).because(stays.iter().map(|(name, why, _)| format!("{name}: {why}")));
-    let losses: Vec<&Loss> = stays.iter().filter_map(|(_, _, loss)| *loss).collect();
-    if losses.is_empty() {
-        return refusal.plugin(&format!("pvc list {name}"));
-    }
-    // One command for each, so that no loss is accepted unread.
-    losses.into_iter().fold(refusal, |refusal, loss| refusal.plugin(&accepting(name, loss)))
-}
-
-/// The arguments that accept this loss.
-#[must_use]
-pub fn accepting(name: &str, loss: &Loss) -> String {
-    format!("pvc prune {name} --accept-data-loss={}", loss.0)
 }

@@ -19,7 +19,7 @@ use crate::model::testing::{
     disk, galera_of, healthy_galera, healthy_replication, noon, operator_view, server_of, silence, single, split_brain,
     stateful_set,
 };
-use crate::model::volumes::{StorageClass, Volume};
+use crate::model::volumes::{Mounts, StorageClass, Volume};
 
 use super::belongs::{By, belongs};
 use super::data_template;
@@ -27,7 +27,7 @@ use super::expand::{Expansion, expansion, is_shown};
 use super::list::{NamespaceVolumes, Stands, VolumeVerdict, entries};
 use super::logs::BinlogHistory;
 use super::prune::{
-    Fate, Leftover, Mounts, Survivors, fate, leftovers, of_the_set, same_history, survivors, survivors_of_both, to_read,
+    Fate, Leftover, Survivors, autoscaled, fate, leftovers, of_the_set, same_history, survivors, survivors_of_both,
 };
 
 fn volume(name: &str) -> Volume {
@@ -130,8 +130,15 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
         assert_eq!(leftovers(seen, &volumes, &mounts), []);
         let (sets, reclaim) = (Fact::Known(BTreeSet::from(["db".to_owned()])), Fact::Known(BTreeMap::new()));
         let clusters = std::slice::from_ref(seen);
-        let seen =
-            NamespaceVolumes { namespace: "shop", clusters, volumes: &volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim };
+        let seen = NamespaceVolumes {
+            namespace: "shop",
+            inspected: &BTreeMap::new(),
+            clusters,
+            volumes: &volumes,
+            mounts: &mounts,
+            sets: &sets,
+            reclaim: &reclaim,
+        };
         let [entry] = &entries(&seen, None)[..] else { panic!("one PVC belongs to db") };
         (entry.stands.clone(), entry.used.known().is_ok(), entry.verdict.clone())
     };
@@ -187,17 +194,17 @@ fn no_volume_is_left_over_while_the_desired_members_do_not_run() {
     for (change, expected) in changes {
         let mut seen = healthy_galera();
         change(&mut seen);
-        assert_eq!(code(of_the_set(&seen, None, &unmanaged()).unwrap()), expected);
+        assert_eq!(code(of_the_set(&seen, None).unwrap()), expected);
     }
     let wants_more = operated(|view| view.spec.replicas = 5);
-    assert_eq!(code(of_the_set(&wants_more, None, &unmanaged()).unwrap()), Some("MDB755"));
-    assert_eq!(code(of_the_set(&operated(|_| {}), None, &unmanaged()).unwrap()), None);
+    assert_eq!(code(of_the_set(&wants_more, None).unwrap()), Some("MDB755"));
+    assert_eq!(code(of_the_set(&operated(|_| {}), None).unwrap()), None);
     let mut unread = operated(|_| {});
     let why = Why::Forbidden("get mariadbs".to_owned());
     unread.objects.manager = Manager::of(&unread.objects.stateful_set, Fact::Unknown(why.clone()));
-    assert_eq!(of_the_set(&unread, None, &unmanaged()), Err(why), "the desired number is unknown");
+    assert_eq!(of_the_set(&unread, None), Err(why), "the desired number is unknown");
     let scaled = Custody { horizontal: Fact::Known(vec![Autoscaler::Keda("shop".to_owned())]), ..unmanaged() };
-    assert_eq!(code(of_the_set(&healthy_galera(), None, &scaled).unwrap()), Some("MDB704"));
+    assert_eq!(code(autoscaled("db", &scaled)), Some("MDB704"));
 }
 
 #[test]
@@ -272,10 +279,9 @@ fn volumes_of_removed_ordinals_are_left_over_and_read_only_if_no_pod_uses_them()
     let left = leftovers(&seen, &all, &mounts(&[("data-db-5", "copy"), ("data-db-0", "db-0")]));
     let ordinals: Vec<u32> = left.iter().map(|left| left.ordinal.0).collect();
     assert_eq!(ordinals, [3, 5], "PVCs that are being deleted are not listed");
-    let read: Vec<Ordinal> = to_read(&seen, &left).members.keys().copied().collect();
-    assert_eq!(read, [0, 1, 2, 3].map(Ordinal));
+    assert!(left[0].is_unused() && !left[1].is_unused());
     let unknown = leftovers(&seen, &all, &Fact::Unknown(Why::Forbidden("list pods".to_owned())));
-    assert_eq!(to_read(&seen, &unknown).members.len(), 3);
+    assert!(!unknown[0].is_unused());
     assert!(matches!(fate(&unknown[0], None, &Survivors::Other(String::new()), &[]), Fate::Stays { loss: None, .. }));
     // Its pod still exists, although the list of mounts is empty.
     let mut stays = healthy_galera();
@@ -393,11 +399,13 @@ fn the_list_shows_what_is_known_of_each_pvc() {
     let mounted = mounts(&[("data-db-0", "db-0"), ("data-db-1", "db-1"), ("data-db-2", "db-2")]);
     let sets = Fact::Known(BTreeSet::from(["db".to_owned()]));
     let reclaim = Fact::Unknown(Why::Forbidden("get persistentvolumes".to_owned()));
+    let inspected = std::cell::RefCell::new(BTreeMap::new());
     let list = |seen: &Snapshot, only: Option<&str>| {
         let clusters = [seen.clone()];
         let seen = NamespaceVolumes {
             namespace: "shop",
             clusters: &clusters,
+            inspected: &inspected.borrow(),
             volumes: &all,
             mounts: &mounted,
             sets: &sets,
@@ -418,12 +426,10 @@ fn the_list_shows_what_is_known_of_each_pvc() {
     assert_eq!(list(&seen, Some("db")).len(), 4);
     assert!(found.iter().all(|entry| matches!(entry.reclaim, Fact::Unknown(Why::Forbidden(_)))));
     // Its data was read, and it can be deleted; or it cannot, because a member is down.
-    let left = leftovers(&seen, &all, &mounted);
-    seen = to_read(&seen, &left);
     let uuid = galera_of(&mut seen, 0).status.cluster_state_uuid;
     let state = Grastate { version: None, uuid, seqno: Some(1), safe_to_bootstrap: Some(false) };
     let files = crate::model::disk::Disk { grastate: StateFile::Parsed(state), process: ServerProcess::None, ..disk(None) };
-    seen.members.get_mut(&Ordinal(3)).unwrap().files = Fact::Known(files);
+    inspected.borrow_mut().insert("db-3".to_owned(), Fact::Known(files));
     let entry = list(&seen, Some("db")).pop().unwrap();
     assert!(matches!(entry.verdict, VolumeVerdict::MayGo(_)) && entry.stands == Stands::Galera { uuid, seqno: 1 }, "{entry:?}");
     silence(&mut seen, 1);
@@ -438,8 +444,15 @@ fn the_data_of_a_pvc_that_is_being_deleted_can_still_be_kept() {
     let verdict = |policy: &str| {
         let reclaim = Fact::Known(BTreeMap::from([("pv-storage-gone-0".to_owned(), policy.to_owned())]));
         let (mounts, sets, volumes) = (mounts(&[]), Fact::Known(BTreeSet::new()), std::slice::from_ref(&going));
-        let seen =
-            NamespaceVolumes { namespace: "shop", clusters: &[], volumes, mounts: &mounts, sets: &sets, reclaim: &reclaim };
+        let seen = NamespaceVolumes {
+            namespace: "shop",
+            inspected: &BTreeMap::new(),
+            clusters: &[],
+            volumes,
+            mounts: &mounts,
+            sets: &sets,
+            reclaim: &reclaim,
+        };
         entries(&seen, None).pop().unwrap().verdict
     };
     assert!(matches!(verdict("Delete"), VolumeVerdict::Going(Some(how)) if how.contains("patch pv pv-storage-gone-0 -p '{")));
@@ -475,6 +488,9 @@ fn a_volume_of_a_replica_is_deleted_if_every_member_has_its_transactions() {
     ] {
         let told = judged(Some(logged), &members);
         assert!(told.starts_with("stays: its log has transactions") && told.ends_with(words), "{told}");
+        let accepted: Vec<Loss> = words.trim_matches(['[', ']']).split('+').map(|part| Loss(part.to_owned())).collect();
+        assert!(matches!(fate(&with(Some(logged)), None, &members, &accepted), Fate::Goes { .. }), "{words}");
+        assert!(matches!(fate(&with(Some(logged)), None, &members, &accepted[1..]), Fate::Stays { .. }), "{words}");
     }
     for (logged, members) in [(None, &members), (Some(""), &members), (Some("0-1-100"), &Survivors::Other(String::new()))] {
         let told = judged(logged, members);

@@ -215,6 +215,7 @@ pub(crate) fn snapshot(servers: impl IntoIterator<Item = Server>) -> Snapshot {
         members,
         last_starts: BTreeMap::new(),
         failed_starts: Vec::new(),
+        storage: Box::default(),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::carry_out::volumes::{Did, Item, VolumeOutcome, VolumeReport};
+use crate::decide::volumes::report::{Did, Item, VolumeOutcome, VolumeReport};
 use crate::failure::Exit;
 use crate::model::fact::Fact;
 use crate::model::names::Target;
@@ -59,6 +59,8 @@ pub struct ChangedVolume {
     pub reclaim_policy_unknown: Option<Unknown>,
     /// With `--dry-run=server`: `accepted`, or why not. `null`: the API server was not asked.
     pub server: Option<String>,
+    #[serde(skip)]
+    consequence: Option<String>,
 }
 
 impl ChangedVolume {
@@ -68,18 +70,16 @@ impl ChangedVolume {
             Fact::Unknown(why) => (None, super::unknown(why)),
         };
         Self {
-            name: item.volume.name.clone(),
-            uid: item.volume.uid.clone(),
+            name: item.name.clone(),
+            uid: item.uid.clone(),
             pod: item.ordinal.pod(&target.name),
             result: result(item.did).to_owned(),
             because: item.because.clone(),
             loss: item.loss.as_ref().map(|loss| loss.0.clone()),
             reclaim_policy,
             reclaim_policy_unknown,
-            server: item.server.as_ref().map(|answer| match answer {
-                Ok(()) => "accepted".to_owned(),
-                Err(why) => why.to_string(),
-            }),
+            server: None,
+            consequence: item.consequence(),
         }
     }
 
@@ -97,22 +97,11 @@ impl ChangedVolume {
         };
         let first = vec![Span::plain("  "), Span::new(label, word), Span::plain(format!("  {}: ", self.name))];
         out.hanging(first, Label::Plain, &self.because);
-        let goes = matches!(self.result.as_str(), "wouldDelete" | "deleted" | "goes");
-        let policy = match (self.reclaim_policy.as_deref(), self.result.as_str()) {
-            (Some("Retain"), _) => Some("its PersistentVolume and the data stay (reclaim policy Retain)".to_owned()),
-            (Some("Delete"), "deleted") => Some("its data was deleted as well (reclaim policy Delete)".to_owned()),
-            (Some("Delete"), _) => Some("its data is deleted as well (reclaim policy Delete)".to_owned()),
-            (Some(policy), _) => Some(format!("reclaim policy {policy}")),
-            (None, _) => self
-                .reclaim_policy_unknown
-                .as_ref()
-                .map(|why| format!("its data is probably deleted as well (reclaim policy unknown: {})", why.message)),
-        };
         let indent = || vec![Span::plain("      ")];
-        if let (true, Some(policy)) = (goes, policy) {
-            out.hanging(indent(), Label::Faint, &policy);
+        if let Some(consequence) = &self.consequence {
+            out.hanging(indent(), Label::Faint, consequence);
         }
-        if let (true, Some(loss)) = (goes, &self.loss) {
+        if let (true, Some(loss)) = (self.consequence.is_some(), &self.loss) {
             out.hanging(vec![Span::new(Label::Error, "      lost: ")], Label::Error, loss);
         }
         if let Some(server) = &self.server {
@@ -130,53 +119,49 @@ const fn result(did: Did) -> &'static str {
         Did::WouldRead => "wouldRead",
         Did::Expanded => "expanded",
         Did::Pending => "pending",
-        Did::WouldExpand => "wouldExpand",
+        Did::WouldExpand | Did::Growing => "wouldExpand",
         Did::Failed => "failed",
         Did::NotReached => "notReached",
     }
 }
 
-const fn outcome(outcome: VolumeOutcome) -> &'static str {
+const fn outcome(outcome: VolumeOutcome) -> (&'static str, Exit) {
     match outcome {
-        VolumeOutcome::Done => "done",
-        VolumeOutcome::NothingToDo => "nothingToDo",
-        VolumeOutcome::Planned => "planned",
-        VolumeOutcome::Denied => "denied",
-        VolumeOutcome::Declined => "declined",
-        VolumeOutcome::NoTerminal => "notConfirmed",
-        VolumeOutcome::Stopped => "stopped",
-        VolumeOutcome::TimedOut => "timedOut",
-        VolumeOutcome::Failed => "failed",
+        VolumeOutcome::Done => ("done", Exit::Ok),
+        VolumeOutcome::NothingToDo => ("nothingToDo", Exit::Ok),
+        VolumeOutcome::Planned => ("planned", Exit::Ok),
+        VolumeOutcome::Denied => ("denied", Exit::Failed),
+        VolumeOutcome::Declined => ("declined", Exit::Declined),
+        VolumeOutcome::NoTerminal => ("notConfirmed", Exit::Refused),
+        VolumeOutcome::Stopped => ("stopped", Exit::Refused),
+        VolumeOutcome::TimedOut => ("timedOut", Exit::TimedOut),
+        VolumeOutcome::Failed => ("failed", Exit::Failed),
     }
 }
 
 impl VolumeChange {
     #[must_use]
-    pub fn new(target: &Target, command: &str, report: &VolumeReport, left: Vec<String>, flags: &OwnFlags) -> Self {
-        let exit = report.outcome.exit();
+    pub fn new(target: &Target, command: &str, report: &VolumeReport, flags: &OwnFlags) -> Self {
+        let (outcome, exit) = outcome(report.outcome);
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
             command: command.to_owned(),
-            outcome: outcome(report.outcome).to_owned(),
+            outcome: outcome.to_owned(),
             message: report.message.clone(),
             code: report.rule.map(|rule| rule.code.to_owned()),
             volumes: report.items.iter().map(|item| ChangedVolume::new(target, item)).collect(),
             notes: report.notes.clone(),
             next: report.next.iter().map(|command| flags.line(command, &target.namespace)).collect(),
-            left,
+            left: report.left.clone(),
             exit_code: exit.code(),
             exit,
         }
     }
 
-    /// What is shown before the question, too.
-    pub fn plan(&self, out: &mut Styled) {
-        out.line(Label::Heading, format!("{} {}", self.command, self.name));
-        self.volumes.iter().for_each(|volume| volume.line(out));
-        for note in &self.notes {
-            out.hanging(Vec::new(), Label::Plain, note);
-        }
+    #[must_use]
+    pub fn exiting(self, exit: Exit) -> Self {
+        Self { exit, exit_code: exit.code(), ..self }
     }
 }
 

@@ -21,7 +21,7 @@ pub struct Volumes {
     pub infeasible: Option<u32>,
     /// It does nothing for this ordinal.
     pub stuck: Option<u32>,
-    /// Ordinals whose file systems are still to grow: at the next read of the PVC.
+    /// Ordinals whose file systems are still to grow: at the next read of the PVCs, if a pod mounts them.
     pub growing: BTreeSet<u32>,
     /// Volumes without a single file.
     pub empty: BTreeSet<u32>,
@@ -99,6 +99,9 @@ pub fn claim(name: &str, labels: &Value) -> Value {
 
 /// Reads and changes of claims; `None`: something else is asked.
 pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Option<Answer> {
+    if (asked.verb, asked.resource.as_str()) == ("list", "persistentvolumeclaims") {
+        world.clusters.iter_mut().for_each(grow);
+    }
     let ("persistentvolumeclaims", Some(name)) = (asked.resource.as_str(), asked.name.as_deref()) else { return None };
     if (asked.verb, name) == ("get", "backups") {
         return Some(Answer::Json(super::backups::claim(asked.namespace.as_deref().unwrap_or_default())));
@@ -107,10 +110,6 @@ pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Opt
     let ordinal: u32 = ordinal.parse().ok()?;
     let cluster = world.clusters.iter_mut().find(|cluster| cluster.name == set)?;
     match asked.verb {
-        "get" => {
-            grow(&mut cluster.volumes, ordinal);
-            None
-        }
         "patch" => {
             let operations: Value = serde_json::from_slice(&request.body).unwrap();
             Some(patch(cluster, name, ordinal, &operations, request.query("dryRun").is_some()))
@@ -120,14 +119,13 @@ pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Opt
 }
 
 /// One step of the driver and the kubelet per read.
-fn grow(volumes: &mut Volumes, ordinal: u32) {
-    if volumes.growing.remove(&ordinal) || volumes.stuck == Some(ordinal) || volumes.infeasible == Some(ordinal) {
-        return;
-    }
-    let (asked, has) = volumes.size(ordinal);
-    if asked > has {
-        volumes.sizes.insert(ordinal, (asked, asked));
-        volumes.growing.insert(ordinal);
+fn grow(Cluster { volumes, members, .. }: &mut Cluster) {
+    volumes.growing.retain(|ordinal| matches!(members[ordinal].pod, Pod::Absent));
+    for (ordinal, (asked, has)) in &mut volumes.sizes {
+        if asked > has && ![volumes.stuck, volumes.infeasible].contains(&Some(*ordinal)) {
+            *has = *asked;
+            volumes.growing.insert(*ordinal);
+        }
     }
 }
 

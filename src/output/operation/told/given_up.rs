@@ -16,7 +16,9 @@ impl<'a> OperationMessages<'a> {
     pub fn of_given_up(target: &'a Target, operation: Option<&Operation>, flags: OwnFlags) -> Self {
         match operation {
             Some(operation) => Self::of_operation(target, operation, flags),
-            None => Self { target, goal: Goal::Recover, ordinal: None, replicas: None, words: Some(String::new()), flags },
+            None => {
+                Self { target, goal: Goal::Recover, ordinal: None, replicas: None, words: Some(String::new()), flags, task: None }
+            }
         }
     }
 }

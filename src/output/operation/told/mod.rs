@@ -2,34 +2,43 @@
 
 mod ended;
 mod given_up;
+mod volumes;
 
 use std::time::Duration;
 
 use crate::api::writes::Denied;
-use crate::carry_out::journal::Unwritten;
+use crate::carry_out::journal::{Held, Unwritten};
+use crate::carry_out::operation::OperationEnd;
 use crate::decide::finding::NextCommand;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::journal::{Holder, Operation};
 use crate::decide::operation::plan::{Plan, Refusal};
 use crate::decide::operation::resumption::held_by;
+use crate::decide::operation::task::Task;
+use crate::decide::volumes::report::VolumeOutcome;
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::Why;
 use crate::model::names::{Ordinal, Target};
 use crate::output::command_line::OwnFlags;
 use crate::output::style::Label;
 use crate::output::styled::Styled;
+use crate::output::volumes::VolumeChange;
 
 use super::{Ended, Planned, Refused};
+
+const NO_TERMINAL: &str = "Confirmation requires a terminal: add -y to confirm.";
 
 /// The output of a command that changes something.
 pub enum OperationOutput {
     Refused(Refused),
     Planned(Planned),
     Ended(Ended),
+    Volumes(VolumeChange),
 }
 
 /// What the messages are about.
+#[derive(Clone)]
 pub struct OperationMessages<'a> {
     pub target: &'a Target,
     pub goal: Goal,
@@ -40,6 +49,8 @@ pub struct OperationMessages<'a> {
     /// The command, as it is typed; `None`: it was typed in an earlier run.
     pub words: Option<String>,
     pub flags: OwnFlags,
+    /// `None`: it has not begun.
+    task: Option<Task>,
 }
 
 impl<'a> OperationMessages<'a> {
@@ -47,14 +58,25 @@ impl<'a> OperationMessages<'a> {
     #[must_use]
     pub fn of(target: &'a Target, intent: &Intent, flags: OwnFlags) -> Self {
         let words = Some(intent.words(&target.name));
-        Self { target, goal: intent.goal(), ordinal: intent.pod(), replicas: intent.members(), words, flags }
+        Self { target, goal: intent.goal(), ordinal: intent.pod(), replicas: intent.members(), words, flags, task: None }
+    }
+
+    #[must_use]
+    pub fn about(&self, task: &Task) -> Self {
+        Self { task: Some(task.clone()), ..self.clone() }
+    }
+
+    /// With the progress that the journal has now.
+    #[must_use]
+    pub fn as_in(&self, held: &Held<'_>) -> Self {
+        Self { task: held.operation().map(|operation| operation.task.clone()), ..self.clone() }
     }
 
     /// Of an operation that was started before.
     #[must_use]
     pub fn of_operation(target: &'a Target, operation: &Operation, flags: OwnFlags) -> Self {
         let replicas = operation.task.members();
-        Self { target, goal: operation.goal, ordinal: operation.ordinal(), replicas, words: None, flags }
+        Self { target, goal: operation.goal, ordinal: operation.ordinal(), replicas, words: None, flags, task: None }
     }
 }
 
@@ -90,6 +112,12 @@ impl OperationMessages<'_> {
     }
 
     #[must_use]
+    pub fn reached(&self) -> OperationOutput {
+        self.volumes(VolumeOutcome::NothingToDo)
+            .unwrap_or_else(|| self.nothing(format!("there is nothing to do for {}", self.target.name)))
+    }
+
+    #[must_use]
     pub fn refused(&self, refusal: &Refusal, unfinished: bool) -> OperationOutput {
         OperationOutput::Refused(Refused::new(self.target, refusal, unfinished, &self.flags))
     }
@@ -112,7 +140,23 @@ impl OperationMessages<'_> {
                 planned.notes.push(failure.message);
             }
         }
-        OperationOutput::Planned(planned)
+        self.planned_volumes(plan, &planned).unwrap_or(OperationOutput::Planned(planned))
+    }
+
+    /// The end of a command whose plan the API server would reject.
+    ///
+    /// # Errors
+    /// `failure`, unless there is a result for each PVC.
+    pub fn rejected(
+        &self,
+        failure: Failure,
+        plan: &Plan,
+        answers: &[Option<Result<(), Denied>>],
+    ) -> Result<OperationOutput, Failure> {
+        match self.planned(plan, Some(answers)) {
+            volumes @ OperationOutput::Volumes(_) if failure.kind != Kind::Forbidden => Ok(volumes),
+            _ => Err(failure),
+        }
     }
 
     /// The failure for the first step that the API server would reject.
@@ -140,21 +184,21 @@ impl OperationMessages<'_> {
     #[must_use]
     pub fn question(&self) -> String {
         let to = self.replicas.map_or_else(String::new, |replicas| format!(" to {replicas}"));
-        format!("{} {}{to} in namespace {}?", capital(self.goal.verb()), self.subject(), self.target.namespace)
+        let verb = self.goal.verb();
+        let verb = verb.strip_prefix("pvc ").map_or_else(|| capital(verb), |verb| format!("{} the PVCs of", capital(verb)));
+        format!("{verb} {}{to} in namespace {}?", self.subject(), self.target.namespace)
     }
 
     #[must_use]
     pub fn no_terminal(&self) -> OperationOutput {
-        OperationOutput::Ended(self.end(
-            "notConfirmed",
-            Exit::Refused,
-            "Confirmation requires a terminal: add -y to confirm. Nothing was changed.",
-        ))
+        let ended = self.end("notConfirmed", Exit::Refused, format!("{NO_TERMINAL} Nothing was changed."));
+        self.volumes(VolumeOutcome::NoTerminal).unwrap_or(OperationOutput::Ended(ended))
     }
 
     #[must_use]
     pub fn declined(&self) -> OperationOutput {
-        OperationOutput::Ended(self.end("declined", Exit::Declined, "Nothing was changed."))
+        let ended = self.end("declined", Exit::Declined, "Nothing was changed.");
+        self.volumes(VolumeOutcome::Declined).unwrap_or(OperationOutput::Ended(ended))
     }
 
     #[must_use]
@@ -188,7 +232,9 @@ impl OperationMessages<'_> {
     /// The journal could not be written.
     pub fn not_taken(&self, why: Unwritten) -> Result<OperationOutput, Failure> {
         match why {
-            Unwritten::TakenOver(holder) => Ok(self.refused(&held_by(self.target, holder.as_ref()), true)),
+            Unwritten::TakenOver(holder) => self
+                .ended_volumes(&OperationEnd::TakenOver)
+                .unwrap_or_else(|| Ok(self.refused(&held_by(self.target, holder.as_ref()), true))),
             Unwritten::Failed(failure) => Err(failure),
         }
     }
