@@ -17,7 +17,8 @@ use crate::progress::Progress;
 pub type Need = (&'static str, &'static str);
 
 /// What a running bed needs.
-const NEEDS: [Need; 17] = [
+const NEEDS: [Need; 18] = [
+    ("curl", "curl"),
     ("containerd", "containerd"),
     ("runc", "runc"),
     ("/usr/lib/cni/bridge", "containernetworking-plugins"),

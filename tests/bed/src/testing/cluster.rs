@@ -131,7 +131,14 @@ impl Cluster {
     /// # Errors
     /// It is not there.
     pub fn get(&self, what: &str) -> Result<Value> {
-        Ok(serde_json::from_str(&self.kubectl(&["get", what, "-o", "json"])?)?)
+        let polled = |path: &str| output(self.bed.get(&format!("/api/v1/namespaces/{}/{path}", self.namespace)), "", SOON);
+        let text = match what.split_once('/') {
+            Some((kind @ ("pod" | "configmap" | "service"), name)) => polled(&format!("{kind}s/{name}")),
+            Some(("endpoints", _)) => polled(what),
+            None if what == "pods" => polled(what),
+            _ => self.kubectl(&["get", what, "-o", "json"]),
+        };
+        Ok(serde_json::from_str(&text?)?)
     }
 
     /// All pods of the set, by ordinal.
@@ -139,7 +146,7 @@ impl Cluster {
     /// # Errors
     /// The API server does not say.
     pub fn pods(&self) -> Result<Vec<Pod>> {
-        let list: Value = serde_json::from_str(&self.kubectl(&["get", "pods", "-o", "json"])?)?;
+        let list = self.get("pods")?;
         // Labels also find the pods of Jobs.
         let of_set = |pod: &&Value| pod["metadata"]["ownerReferences"][0]["kind"] == "StatefulSet";
         let container = self.shape.layout().container;
