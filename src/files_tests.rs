@@ -63,6 +63,18 @@ fn model_and_decide_are_pure() {
     }
 }
 
+#[test]
+fn operations_ask_one_module_about_the_manager() {
+    let mut sources = Vec::new();
+    for folder in ["src/decide/operation", "src/decide/volumes"] {
+        collect(&repository(folder), &mut sources);
+    }
+    sources.retain(|path| !path.ends_with("tests.rs") && fs::read_to_string(path).unwrap().contains(".manager"));
+    let (inside, outside): (Vec<_>, Vec<_>) =
+        sources.iter().partition(|path| path.starts_with(repository("src/decide/operation/manager")));
+    assert!(!inside.is_empty() && outside.is_empty(), "{outside:?}");
+}
+
 /// Rust files below `folder`, without those that are only tests.
 fn collect(folder: &Path, into: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(folder).expect("a source folder can be read") {

@@ -227,6 +227,7 @@ impl Claim {
             access_modes: spec.access_modes,
             volume: spec.volume_name.filter(|name| !name.is_empty()),
             node: metadata.annotations.volume_node,
+            is_local: None,
             provisioner: metadata.annotations.provisioner,
         };
         Some((metadata.namespace, claim))

@@ -103,7 +103,7 @@ pub async fn run(
     Box::pin(observe::catch(api, &mut seen, options.depth, WINDOW)).await;
     report.seen = seen;
     report.elect();
-    report.recovered = Box::pin(observe::in_logs(api, &report.seen, report.election.to_recover(&report.seen))).await;
+    report.recovered = Box::pin(observe::in_logs(api, &report.seen, report.election.to_recover())).await;
     report.elect();
     if matches!(report.election.outcome, ElectionOutcome::NotNeeded { .. } | ElectionOutcome::Elected { .. }) {
         return Ok(report);
@@ -121,7 +121,7 @@ pub async fn run(
         }
         report.elect();
     }
-    let wanted = report.election.to_recover(&report.seen);
+    let wanted = report.election.to_recover();
     if options.recover && report.stopped.is_none() && !wanted.is_empty() {
         if exit(&report.election.outcome) == Exit::Refused {
             report.not_recovered = Some("no member can be elected, whatever the positions are".to_owned());

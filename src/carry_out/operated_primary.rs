@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::api::PodRef;
 use crate::api::writes::{Denied, Resource, read};
-use crate::decide::operation::operated_primary::{BRIEF, waits};
+use crate::decide::operation::manager::primary::{BRIEF, waits};
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, OperatorView};
 use crate::model::snapshot::Snapshot;

@@ -22,6 +22,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::parser::ValueSource;
 use clap::{Args, FromArgMatches as _, Parser, Subcommand};
 
 pub use self::can_stop::CanStopArgs;
@@ -55,6 +56,9 @@ pub struct Request {
     /// Secret with the password of the server's root account, as secret/NAME:KEY, if the container has none
     #[arg(long, global = true, value_name = "SECRET", help_heading = "Connection")]
     pub password_from: Option<SecretKey>,
+    /// Whether the command line has `--timeout`.
+    #[arg(skip)]
+    pub has_timeout: bool,
     #[command(subcommand)]
     pub verb: Verb,
 }
@@ -192,5 +196,9 @@ pub fn parse(args: impl IntoIterator<Item = OsString>, width: Option<u16>) -> Re
     if matches.subcommand_name() == Some(manual::OPTIONS) {
         matches = command.try_get_matches_from_mut([manual::OPTIONS, manual::OPTIONS, "--help"]).map_err(EarlyExit)?;
     }
-    Request::from_arg_matches(&matches).map_err(EarlyExit)
+    let mut commands = std::iter::successors(Some(&matches), |matches| Some(matches.subcommand()?.1));
+    let has_timeout = commands.any(|matches| {
+        matches.ids().any(|id| id == "timeout") && matches.value_source("timeout") == Some(ValueSource::CommandLine)
+    });
+    Ok(Request { has_timeout, ..Request::from_arg_matches(&matches).map_err(EarlyExit)? })
 }

@@ -184,3 +184,11 @@ fn colours_come_from_the_flag() {
     assert!(stdout(&["explain", "3", "--color=always"]).contains('\u{1b}'));
     assert!(!stdout(&["explain", "3"]).contains('\u{1b}'));
 }
+
+#[test]
+fn a_timeout_is_told_from_the_default_of_the_same_length() {
+    for (line, is_given) in [("m operation resume db --timeout 15m", true), ("m operation resume db", false), ("m status", false)]
+    {
+        assert_eq!(super::parse(line.split(' ').map(Into::into), None).unwrap().has_timeout, is_given, "{line}");
+    }
+}

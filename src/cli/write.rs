@@ -31,13 +31,6 @@ pub struct Write {
     pub timeout: Duration,
 }
 
-impl Write {
-    #[must_use]
-    pub const fn has_default_timeout(&self) -> bool {
-        self.timeout.as_secs() == 15 * 60
-    }
-}
-
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum DryRun {
     #[default]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::backup::{LastBackup, Method};
 use super::disk::Disk;
 use super::fact::{Fact, Why};
-use super::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, StatefulSet};
+use super::kubernetes::{Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, StatefulSet};
 use super::manager::Manager;
 use super::names::{Ordinal, Target};
 use super::operator::BackupKind;
@@ -110,6 +110,14 @@ impl Snapshot {
         let is_ip = |member: &Member| member.pod.as_ref().is_some_and(|pod| pod.ip.as_ref() == Some(&address));
         let by_ip = || self.members.iter().find(|(_, member)| is_ip(member)).map(|(ordinal, _)| *ordinal);
         pod.filter(|ordinal| here && self.members.contains_key(ordinal)).or_else(by_ip)
+    }
+
+    /// Whether the node that a PVC records is known to be gone, NotReady or out of service.
+    #[must_use]
+    pub fn is_node_down(&self, claim: &Claim) -> bool {
+        let serves =
+            |node: &Node| Some(&node.name) == claim.node.as_ref() && node.ready == NodeReady::Yes && !node.is_out_of_service();
+        claim.node.is_some() && self.objects.nodes.known().is_ok_and(|nodes| !nodes.iter().any(serves))
     }
 
     /// Whether nothing can have changed since a moment ago: no pod exists, and the StatefulSet creates none.

@@ -46,11 +46,17 @@ pub fn operations(request: &Request, verb: &OperationVerb, process: &mut Process
 
 fn continue_operation(request: &Request, args: &Going, abort: bool, process: &mut Process, printer: &mut Printer) -> Exit {
     run(request, (args.target.as_ref(), args.write), process, printer, async |desk, api, target| {
-        resume(desk, api, target, abort).await
+        resume(request, desk, api, target, abort).await
     })
 }
 
-async fn resume(desk: &mut Desk<'_>, api: &Api, target: &Target, abort: bool) -> Result<OperationOutput, Failure> {
+async fn resume(
+    request: &Request,
+    desk: &mut Desk<'_>,
+    api: &Api,
+    target: &Target,
+    abort: bool,
+) -> Result<OperationOutput, Failure> {
     let (clock, pace) = (desk.process.clock, desk.process.pace);
     let set = whole_set(api, target).await?;
     let mut held = Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
@@ -67,7 +73,7 @@ async fn resume(desk: &mut Desk<'_>, api: &Api, target: &Target, abort: bool) ->
         return Ok(told.of_another_set());
     }
     // Like `restore` itself: it may take hours, and clients wait for its end.
-    if matches!(current.goal, Goal::Restore | Goal::Replace) && desk.write.has_default_timeout() {
+    if matches!(current.goal, Goal::Restore | Goal::Replace) && !request.has_timeout {
         desk.deadline = None;
     }
     if current.holder.is_some() {

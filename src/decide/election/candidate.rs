@@ -12,7 +12,7 @@ use crate::model::kubernetes::Layout;
 use crate::model::names::Ordinal;
 use crate::model::recovered::{Recovered, RecoveredBy};
 use crate::model::server::Galera;
-use crate::model::snapshot::Member;
+use crate::model::server::Server;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Candidate {
@@ -24,6 +24,8 @@ pub struct Candidate {
     pub safe_to_bootstrap: bool,
     /// Position recovery in a helper pod was tried.
     pub recovery_tried: bool,
+    /// Its files were read, and no server runs on them.
+    pub is_at_rest: bool,
     /// What would be lost if it were chosen. Also empty if it can never be chosen.
     pub losses: Vec<CandidateLoss>,
 }
@@ -135,13 +137,23 @@ impl Candidate {
     }
 }
 
-pub(super) fn of(layout: &Layout, member: &Member, standing: Standing<'_>, recovered: Option<&Recovered>) -> Candidate {
-    let server = member.server.known().ok();
+/// What is known of one data directory and its server.
+pub(super) struct Participant<'a> {
+    /// `None`: only the files were read.
+    pub server: Option<&'a Fact<Server>>,
+    pub files: Result<&'a Disk, &'a Why>,
+    pub standing: Standing<'a>,
+}
+
+pub(super) type Participants<'a> = BTreeMap<Ordinal, Participant<'a>>;
+
+pub(super) fn of(layout: &Layout, participant: &Participant<'_>, recovered: Option<&Recovered>) -> Candidate {
+    let server = participant.server.and_then(|server| server.known().ok());
     let galera = server.and_then(|server| server.galera.as_ref());
-    let misplaced = member.files.known().ok().and_then(|disk| misplaced(layout, disk));
+    let misplaced = participant.files.ok().and_then(|disk| misplaced(layout, disk));
     let disk = match &misplaced {
         Some(why) => Err(why),
-        None => member.files.known(),
+        None => participant.files,
     };
     let bars = disk.map(bars).unwrap_or_default();
     let alone = server.is_some() && galera.is_none();
@@ -154,7 +166,7 @@ pub(super) fn of(layout: &Layout, member: &Member, standing: Standing<'_>, recov
     let position = if alone {
         ReportedPosition::Unknown("its server runs with Galera switched off".to_owned())
     } else {
-        position(disk.ok(), galera, standing, recovered)
+        position(disk.ok(), galera, participant.standing, recovered)
     };
     let in_file = disk.ok().and_then(|disk| disk.grastate.parsed()).map(|state| state.uuid);
     let by_recovery = recovered.and_then(|recovered| recovered.position.known().ok()).map(|found| found.uuid);
@@ -162,7 +174,8 @@ pub(super) fn of(layout: &Layout, member: &Member, standing: Standing<'_>, recov
     let histories = [in_file, by_recovery, by_server].into_iter().flatten().filter(|uuid| !uuid.is_nil()).collect();
     let recovery_tried = recovered.is_some_and(|recovered| recovered.by == RecoveredBy::Helper);
     let safe_to_bootstrap = disk.is_ok_and(safe);
-    Candidate { position, histories, trust, safe_to_bootstrap, recovery_tried, losses: Vec::new() }
+    let is_at_rest = participant.files.is_ok_and(|disk| disk.process == ServerProcess::None);
+    Candidate { is_at_rest, position, histories, trust, safe_to_bootstrap, recovery_tried, losses: Vec::new() }
 }
 
 /// Without a running server, the configuration files name the data directory. If they are wrong, a directory of the image would be read

@@ -16,12 +16,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use crate::decide::exit::{Standing, standing};
-use crate::model::disk::{ServerProcess, StateFile};
+use crate::model::disk::{Disk, ServerProcess, StateFile};
 use crate::model::fact::Why;
 use crate::model::galera::Groups;
 use crate::model::names::Ordinal;
 use crate::model::recovered::Recovered;
-use crate::model::snapshot::{Member, Snapshot};
+use crate::model::snapshot::Snapshot;
+
+use candidate::{Participant, Participants};
 
 pub use candidate::{At, Bar, Candidate, CandidateLoss, PositionSource, ReportedPosition, Trust};
 pub use exit::exit;
@@ -68,13 +70,37 @@ pub enum NoElectionReason {
 /// The election among all members of the snapshot. `recovered`: the results of position recovery, where it was run.
 #[must_use]
 pub fn elect(seen: &Snapshot, recovered: &BTreeMap<Ordinal, Recovered>) -> Election {
+    let participants = seen.members.iter().map(|(ordinal, member)| {
+        (*ordinal, Participant { server: Some(&member.server), files: member.files.known(), standing: standing(seen, *ordinal) })
+    });
+    let election = among(seen, &participants.collect(), recovered);
+    let primary: BTreeSet<Ordinal> = Groups::of(seen).primaries().flat_map(|component| &component.ordinals).copied().collect();
+    if primary.is_empty() { election } else { Election { outcome: ElectionOutcome::NotNeeded { primary }, ..election } }
+}
+
+/// The election among data directories that were read while no server ran, and those that could not be read. No other ordinal counts.
+#[must_use]
+pub fn elect_files(
+    seen: &Snapshot,
+    files: &BTreeMap<Ordinal, Disk>,
+    unread: &BTreeMap<Ordinal, Why>,
+    recovered: &BTreeMap<Ordinal, Recovered>,
+) -> Election {
+    let files: Vec<_> =
+        files.iter().map(|(ordinal, disk)| (*ordinal, Disk { process: ServerProcess::None, ..disk.clone() })).collect();
+    let all =
+        files.iter().map(|(ordinal, disk)| (*ordinal, Ok(disk))).chain(unread.iter().map(|(ordinal, why)| (*ordinal, Err(why))));
+    let participants = all.map(|(ordinal, files)| (ordinal, Participant { server: None, files, standing: Standing::Down }));
+    among(seen, &participants.collect(), recovered)
+}
+
+fn among(seen: &Snapshot, participants: &Participants<'_>, recovered: &BTreeMap<Ordinal, Recovered>) -> Election {
     let layout = &seen.objects.stateful_set.layout;
-    let mut candidates: BTreeMap<Ordinal, Candidate> = seen
-        .members
+    let mut candidates: BTreeMap<Ordinal, Candidate> = participants
         .iter()
-        .map(|(ordinal, member)| (*ordinal, candidate::of(layout, member, standing(seen, *ordinal), recovered.get(ordinal))))
+        .map(|(ordinal, participant)| (*ordinal, candidate::of(layout, participant, recovered.get(ordinal))))
         .collect();
-    if ended_in_ddl(seen, &candidates) {
+    if ended_in_ddl(seen, participants, &candidates) {
         candidates.values_mut().for_each(|candidate| candidate.trust = Trust::Whole);
     }
     let losses: BTreeMap<Ordinal, Vec<CandidateLoss>> =
@@ -82,27 +108,23 @@ pub fn elect(seen: &Snapshot, recovered: &BTreeMap<Ordinal, Recovered>) -> Elect
     for (ordinal, losses) in losses {
         candidates.entry(ordinal).and_modify(|candidate| candidate.losses = losses);
     }
-    let outcome = outcome(seen, &candidates);
-    let operator = operator::choice(seen, recovered);
+    let outcome = outcome(seen, participants, &candidates);
+    let operator = operator::choice(seen, participants, recovered);
     Election { candidates, outcome, operator }
 }
 
 /// Galera keeps a zero UUID in `grastate.dat` while it executes DDL (11.8, seen). On one member this cannot be told from data that must not be
 /// trusted, but such data has got there by a transfer from another member: if all have it, they were killed during such a statement.
-fn ended_in_ddl(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> bool {
+fn ended_in_ddl(seen: &Snapshot, participants: &Participants<'_>, candidates: &BTreeMap<Ordinal, Candidate>) -> bool {
     let is_zero = |candidate: &Candidate| candidate.trust == Trust::Never(vec![Bar::ZeroUuid]);
     // A program that marks data as not to be trusted deletes this file; a server that is killed leaves it.
-    let was_killed = |member: &Member| member.files.known().is_ok_and(|disk| disk.gvwstate != StateFile::Absent);
+    let was_killed = |participant: &Participant<'_>| participant.files.is_ok_and(|disk| disk.gvwstate != StateFile::Absent);
     let are_all = seen.objects.stateful_set.wanted().all(|ordinal| candidates.contains_key(&ordinal));
-    are_all && !candidates.is_empty() && candidates.values().all(is_zero) && seen.members.values().all(was_killed)
+    are_all && !candidates.is_empty() && candidates.values().all(is_zero) && participants.values().all(was_killed)
 }
 
-fn outcome(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> ElectionOutcome {
-    let primary: BTreeSet<Ordinal> = Groups::of(seen).primaries().flat_map(|component| &component.ordinals).copied().collect();
-    if !primary.is_empty() {
-        return ElectionOutcome::NotNeeded { primary };
-    }
-    let reasons = obstacles(seen, candidates);
+fn outcome(seen: &Snapshot, participants: &Participants<'_>, candidates: &BTreeMap<Ordinal, Candidate>) -> ElectionOutcome {
+    let reasons = obstacles(seen, participants, candidates);
     if !reasons.is_empty() {
         return ElectionOutcome::Refused(reasons);
     }
@@ -122,16 +144,19 @@ fn outcome(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Electi
 }
 
 /// Everything that prevents an election because it is unknown or cannot be compared.
-fn obstacles(seen: &Snapshot, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<NoElectionReason> {
+fn obstacles(
+    seen: &Snapshot,
+    participants: &Participants<'_>,
+    candidates: &BTreeMap<Ordinal, Candidate>,
+) -> Vec<NoElectionReason> {
     let mut reasons = Vec::new();
     if let Err(why) = seen.objects.claims.known() {
         reasons.push(NoElectionReason::VolumesUnseen(why.clone()));
     }
-    let hidden: BTreeMap<Ordinal, Why> = seen
-        .members
+    let hidden: BTreeMap<Ordinal, Why> = participants
         .iter()
-        .filter(|(ordinal, _)| matches!(standing(seen, **ordinal), Standing::Unseen(_) | Standing::Hung))
-        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().err()?.clone())))
+        .filter(|(_, participant)| matches!(participant.standing, Standing::Unseen(_) | Standing::Hung))
+        .filter_map(|(ordinal, participant)| Some((*ordinal, participant.server?.known().err()?.clone())))
         .collect();
     if !hidden.is_empty() {
         reasons.push(NoElectionReason::MayBePrimary(hidden));
@@ -207,17 +232,13 @@ impl Election {
     /// Members whose position only a recovery can show, and where it was not tried: not beside a running server, nor in an incomplete SST
     /// or an empty directory (safety A4).
     #[must_use]
-    pub fn to_recover(&self, seen: &Snapshot) -> BTreeSet<Ordinal> {
+    pub fn to_recover(&self) -> BTreeSet<Ordinal> {
         let ElectionOutcome::Refused(reasons) = &self.outcome else { return BTreeSet::new() };
         let hidden = reasons.iter().find_map(|reason| match reason {
             NoElectionReason::PositionUnknown(ordinals) => Some(ordinals),
             _ => None,
         });
-        let rests = |ordinal: &Ordinal| {
-            let files = seen.members.get(ordinal).and_then(|member| member.files.known().ok());
-            files.is_some_and(|disk| disk.process == ServerProcess::None)
-        };
-        let to_try = |ordinal: &&Ordinal| rests(ordinal) && !self.candidates[*ordinal].recovery_tried;
+        let to_try = |ordinal: &&Ordinal| self.candidates[*ordinal].is_at_rest && !self.candidates[*ordinal].recovery_tried;
         hidden.into_iter().flatten().filter(to_try).copied().collect()
     }
 }

@@ -8,6 +8,8 @@ use crate::model::names::Ordinal;
 use crate::model::recovered::{Recovered, RecoveredBy};
 use crate::model::snapshot::Snapshot;
 
+use super::candidate::Participants;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperatorChoice {
     /// `forceClusterBootstrapInPod` names it, whatever data it has.
@@ -20,15 +22,18 @@ pub enum OperatorChoice {
     RecoversFirst(BTreeSet<Ordinal>),
 }
 
-pub(super) fn choice(seen: &Snapshot, recovered: &BTreeMap<Ordinal, Recovered>) -> OperatorChoice {
+pub(super) fn choice(
+    seen: &Snapshot,
+    participants: &Participants<'_>,
+    recovered: &BTreeMap<Ordinal, Recovered>,
+) -> OperatorChoice {
     let forced = seen.objects.manager.view().and_then(|view| view.spec.force_bootstrap_in.as_deref());
     if let Some(ordinal) = forced.and_then(|pod| Ordinal::of_pod(&seen.target.name, pod)) {
         return OperatorChoice::Forced(ordinal);
     }
-    let states: BTreeMap<Ordinal, &Grastate> = seen
-        .members
+    let states: BTreeMap<Ordinal, &Grastate> = participants
         .iter()
-        .filter_map(|(ordinal, member)| Some((*ordinal, member.files.known().ok()?.grastate.parsed()?)))
+        .filter_map(|(ordinal, participant)| Some((*ordinal, participant.files.ok()?.grastate.parsed()?)))
         .collect();
     if let Some((ordinal, _)) = states.iter().find(|(_, state)| state.safe_to_bootstrap == Some(true)) {
         return OperatorChoice::BySafe(*ordinal);
@@ -41,8 +46,8 @@ pub(super) fn choice(seen: &Snapshot, recovered: &BTreeMap<Ordinal, Recovered>) 
     // Members without a position in their database are skipped.
     let skipped = |ordinal: &Ordinal| helper(ordinal).is_some_and(|found| found.uuid.is_nil() && found.seqno.is_none());
     let open: BTreeSet<Ordinal> =
-        seen.members.keys().filter(|ordinal| seqno(ordinal).is_none() && !skipped(ordinal)).copied().collect();
-    let best = seen.members.keys().filter_map(|ordinal| Some((seqno(ordinal)?, *ordinal))).max();
+        participants.keys().filter(|ordinal| seqno(ordinal).is_none() && !skipped(ordinal)).copied().collect();
+    let best = participants.keys().filter_map(|ordinal| Some((seqno(ordinal)?, *ordinal))).max();
     match best {
         Some((seqno, ordinal)) if open.is_empty() => OperatorChoice::BySeqno { ordinal, seqno },
         _ => OperatorChoice::RecoversFirst(open),

@@ -171,7 +171,7 @@ proptest! {
     fn recovery_is_offered_only_for_directories_at_rest_and_after_all_were_read(made in proptest::collection::vec(made(), 1..5)) {
         let (seen, recovered) = world(&made);
         let election = elect(&seen, &recovered);
-        for ordinal in election.to_recover(&seen) {
+        for ordinal in election.to_recover() {
             let made = &made[ordinal.0 as usize];
             prop_assert!(made.readable && !made.running && !made.half() && made.recovered != 1 && made.recovered != 3, "{made:?}");
         }

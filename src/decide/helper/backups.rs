@@ -7,7 +7,8 @@ use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
 
 use super::containers::small;
-use super::manifest::{list, without_token};
+use super::manifest::without_token;
+use super::variables::list;
 use super::{Helper, HelperKind, Template};
 
 /// Ends the pod some time after the last command in it: the program that needs it may have died.

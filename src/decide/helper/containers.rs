@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::manifest::{CONTAINER, list};
+use super::manifest::CONTAINER;
+use super::variables::list;
 
 /// Runs position recovery with the options of the StatefulSet. Repeats the checks of the data directory: it may have changed since.
 const RECOVER: &str = include_str!("recover.sh");

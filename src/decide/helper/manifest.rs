@@ -8,7 +8,7 @@ use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
 
 use super::containers::{recoverer, small};
-use super::variables::{for_paths, name_as};
+use super::variables::{for_paths, list, name_as};
 use super::{Helper, HelperKind, StateChange};
 
 /// The container of a helper pod that does the work.
@@ -377,10 +377,6 @@ fn is_under(directory: &str, folder: &str) -> bool {
 
 pub(super) fn is_claim(volume: &Value) -> bool {
     !volume["persistentVolumeClaim"].is_null()
-}
-
-pub(super) fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
 }
 
 /// The same name in every run, so that a second run finds the Job of the first. No pod of a StatefulSet has such a name (`SET-N`).

@@ -10,9 +10,9 @@ use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
 use super::containers::small;
-use super::manifest::{CONTAINER, SCRATCH, data_volume, is_claim, list, without_token};
+use super::manifest::{CONTAINER, SCRATCH, data_volume, is_claim, without_token};
 use super::switch::ServerOption;
-use super::variables::{for_paths, name_as};
+use super::variables::{for_paths, list, name_as};
 use super::{Helper, HelperKind, Template};
 
 /// The result of a trial start.

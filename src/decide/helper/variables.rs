@@ -2,8 +2,6 @@
 
 use serde_json::{Value, json};
 
-use super::manifest::list;
-
 /// Sets the name of the member's pod, on which start scripts and paths depend: this pod has another one.
 pub fn name_as(container: &mut Value, pod: &str) {
     for variable in container.get_mut("env").and_then(Value::as_array_mut).into_iter().flatten() {
@@ -43,4 +41,9 @@ pub(super) fn for_paths(container: &mut Value, database: &Value, pod: &str) {
 /// The names in `$(NAME)`.
 fn referred(text: &str) -> Vec<String> {
     text.split("$(").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0.to_owned())).collect()
+}
+
+/// The elements of a list in a manifest, which may be missing.
+pub(super) fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
 }

@@ -20,8 +20,8 @@ use crate::model::topology::{Primary, Topology};
 
 use super::action::{Action, Range};
 use super::gates::{galera, leaving, together_or_arbitrated};
-use super::operated_primary::waits_again;
-use super::operator::view;
+use super::manager;
+use super::manager::primary::waits_again;
 use super::plan::{Refusal, Step};
 use super::writable::starts_writable;
 
@@ -204,7 +204,7 @@ impl Formation {
         if !restarted(&primary) {
             return None;
         }
-        if view(seen).is_some() {
+        if manager::sets_roles(seen) {
             return None;
         }
         lead_to(seen, primary).ok()?;
@@ -229,7 +229,7 @@ impl Formation {
     #[must_use]
     pub fn will_make_writable(self, seen: &Snapshot) -> Option<Step> {
         let Self::Replication { primary, writable: true } = self else { return None };
-        if view(seen).is_some() {
+        if manager::sets_roles(seen) {
             return None;
         }
         let files = seen.members.get(&primary)?.files.known().ok();

@@ -17,8 +17,8 @@ use crate::model::snapshot::{Member, Snapshot};
 use crate::model::wsrep::{ClusterStatus, LocalState};
 
 use super::action::Range;
+use super::manager::steering;
 use super::memo::Memo;
-use super::operator;
 use super::plan::{Decision, Refusal};
 
 /// How long the controller may take to act on a change of the StatefulSet.
@@ -220,7 +220,7 @@ pub fn changed_outside(seen: &Snapshot, memo: &Memo) -> Option<Decision> {
     if !memo.ranges.contains(&now) {
         return Some(Decision::Refuse(other_range(seen, memo, now)));
     }
-    if let Some(decision) = operator::changed_outside(seen, memo) {
+    if let Some(decision) = steering::changed_outside(seen, memo) {
         return Some(decision);
     }
     if let Some(wait) = unobserved_change(seen) {

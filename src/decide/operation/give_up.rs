@@ -19,6 +19,7 @@ use super::bootstrap::bootstrap_name;
 use super::bootstrapping::{beside, others};
 use super::goal::Goal;
 use super::journal::{Journal, Operation};
+use super::manager;
 use super::rebuild::replica::{Renewed, is_held};
 use super::task::Task;
 
@@ -212,7 +213,7 @@ impl Guide<'_> {
                 self.set_range(now);
             }
             let members = before.replicas.to_string();
-            let is_operated = seen.objects.manager.view().is_some();
+            let is_operated = manager::bootstraps(seen);
             return match now.replicas {
                 0 if stopped => self.plugin(&["start", name]),
                 0 if !is_operated => self.plugin(&["galera", "recover", name, "--replicas", &members]),
@@ -260,7 +261,7 @@ impl Guide<'_> {
             self.patch(&json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}));
         }
         if operation.memo.steering.as_ref().is_some_and(|before| !before.suspended)
-            && seen.objects.manager.view().is_some_and(|view| view.spec.suspended)
+            && manager::settings(seen).is_some_and(|now| now.suspended)
         {
             self.plugin(&["unsuspend", name]);
         }

@@ -9,15 +9,14 @@ use crate::model::snapshot::Snapshot;
 use super::beginning::Beginning;
 use super::goal::Goal;
 use super::journal::Operation;
+use super::manager::{self, steering, suspension};
 use super::plan::Loss;
 use super::preflight::{self, PreflightRequest};
 use super::replace::{ReplaceRequest, Replacing};
 use super::stopped::Stopped;
 use super::switchover::{Promotion, failover};
 use super::task::Task;
-use super::{
-    choice, expand, operator, prune, rebuild, recover, restart, restore, scale, start, stop, suspension, switchover, upgrade,
-};
+use super::{choice, expand, prune, rebuild, recover, restart, restore, scale, start, stop, switchover, upgrade};
 
 /// A command that begins an operation, with its arguments.
 #[derive(Clone, Debug)]
@@ -145,7 +144,7 @@ impl Intent {
             return Ok(Beginning::Refuse(refusal));
         }
         let beginning = self.of_its_kind(seen, custody, stopped)?;
-        Ok(if goal.steers() { beginning.with(|memo| operator::steered(seen, memo)) } else { beginning })
+        Ok(if goal.steers() { beginning.with(|memo| steering::steered(seen, memo)) } else { beginning })
     }
 
     fn of_its_kind(&self, seen: &Snapshot, custody: &Custody, stopped: Option<&Stopped>) -> Result<Beginning<Task>, Why> {
@@ -166,7 +165,7 @@ impl Intent {
             },
             Self::Scale(asked) => match scale::refused(asked, seen) {
                 Some(refusal) => Beginning::Refuse(refusal),
-                None => match scale::operated::begin(asked, seen)? {
+                None => match manager::scale::begin(asked, seen)? {
                     Some(beginning) => beginning.map(Task::Operated),
                     None => scale::begin(asked, seen)?.map(|scale| Task::Scale(Box::new(scale))),
                 },

@@ -37,9 +37,8 @@ mod hold;
 pub mod intent;
 pub mod journal;
 pub mod learned;
+pub mod manager;
 pub mod memo;
-pub mod operated_primary;
-mod operator;
 pub mod pacing;
 pub mod plan;
 mod preflight;
@@ -58,7 +57,6 @@ pub mod scale;
 mod start;
 mod stop;
 pub mod stopped;
-mod suspension;
 pub mod switchover;
 pub mod task;
 mod trial;
@@ -76,6 +74,7 @@ use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
 use goal::Goal;
+use manager::steering;
 use memo::Memo;
 use plan::Decision;
 use task::Task;
@@ -85,6 +84,6 @@ use task::Task;
 /// # Errors
 /// A required fact is not known. Before the first step this is a refusal, later a wait with a time limit.
 pub fn decide(goal: Goal, task: &Task, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-    let decision = operator::out_of_the_way(seen, memo, task.decide(seen, memo)?);
-    Ok(if goal.gives_back() { operator::given_back(seen, memo, decision) } else { decision })
+    let decision = steering::out_of_the_way(seen, memo, task.decide(seen, memo)?);
+    Ok(if goal.gives_back() { steering::given_back(seen, memo, decision) } else { decision })
 }

@@ -3,7 +3,7 @@
 use crate::decide::rules::{galera, operations as rules};
 use crate::decide::verdict::verdict;
 use crate::model::custody::{Autoscaler, Custody};
-use crate::model::fact::{Fact, Why};
+use crate::model::fact::Why;
 use crate::model::folders::{FolderContents, Medium};
 use crate::model::gitops::GitOps;
 use crate::model::kubernetes::{Claim, Pod, UpdateStrategy};
@@ -14,7 +14,9 @@ use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::{Primary, Topology};
 
 use super::goal::{Effect, Goal};
-use super::operator::view;
+use super::manager;
+use super::manager::refusals::owned;
+use super::manager::rollout::rolling_out;
 use super::plan::Refusal;
 use super::primary_move;
 
@@ -75,7 +77,7 @@ fn managed(request: &PreflightRequest, seen: &Snapshot, custody: &Custody) -> Op
 
 /// Clients would reach the old primary again, which is read-only then.
 fn pointed_back(request: &PreflightRequest, seen: &Snapshot, custody: &Custody) -> Option<Refusal> {
-    if !request.moves_clients || custody.gitops_paused || view(seen).is_some() {
+    if !request.moves_clients || custody.gitops_paused || manager::sets_roles(seen) {
         return None;
     }
     let mut selecting = primary_move::services(seen).ok()?;
@@ -110,42 +112,6 @@ fn reverted(request: &PreflightRequest, by: &GitOps, what: &str, object: &str) -
         .because([because])
         .kubectl(&pause)
         .plugin(&format!("{} --gitops-paused", request.words))
-}
-
-/// The StatefulSet has a controller that cannot be suspended, or its object cannot be read.
-fn owned(goal: Goal, seen: &Snapshot) -> Option<Refusal> {
-    let (name, verb) = (&seen.target.name, goal.verb());
-    let owner = seen.objects.stateful_set.owner.as_ref()?;
-    let (kind, owner) = (&owner.kind, &owner.name);
-    let because = format!("ownerReferences of the StatefulSet: {kind} {owner}");
-    match seen.objects.manager.operator().map(|operator| (&operator.view, operator.owns)) {
-        Some((Fact::Known(view), true)) => view.deletion.map(|at| {
-            let summary = format!("MariaDB {owner} is being deleted, and {name} with it");
-            Refusal::new(&rules::GOING, summary).because([format!("metadata.deletionTimestamp of MariaDB {owner}: {at}")])
-        }),
-        Some((Fact::Unknown(why), _)) => {
-            let summary = format!("{name} belongs to {kind} {owner}, which cannot be read");
-            Some(Refusal::new(&rules::OWNED, summary).because([because, format!("{kind} {owner}: {why}")]))
-        }
-        _ => {
-            let summary = format!(
-                "{name} belongs to {kind} {owner}, whose controller would revert each step; `{verb}` supports plain StatefulSets and \
-                 clusters of mariadb-operator"
-            );
-            Some(Refusal::new(&rules::OWNED, summary).because([because]))
-        }
-    }
-}
-
-/// Whether pods return with another revision. If pods are replaced by hand or by an operator, the StatefulSet keeps its old revision in
-/// `status.currentRevision`: then only the pods themselves show it.
-pub(super) fn rolling_out(seen: &Snapshot) -> bool {
-    let set = &seen.objects.stateful_set;
-    if set.update_strategy == UpdateStrategy::OnDelete {
-        let pods = seen.members.values().filter_map(|member| member.pod.as_ref());
-        return pods.filter_map(|pod| pod.revision.as_ref()).any(|revision| *revision != set.update_revision);
-    }
-    set.current_revision != set.update_revision
 }
 
 /// Every new pod gets the newest revision, as the user has set it.
@@ -201,7 +167,7 @@ fn shape(request: &PreflightRequest, seen: &Snapshot) -> Option<Refusal> {
         return Some(Refusal::new(&rules::NOT_THIS_KIND, summary).because([format!("replicas: {members}")]));
     }
     // A replica can prevent mariadb-operator from finishing a rollout. It has to be rebuilt then, and gets the newest revision.
-    let held_up = goal == Goal::Rebuild && view(seen).is_some_and(|view| view.spec.mode == ClusterMode::Replication);
+    let held_up = goal == Goal::Rebuild && manager::declared_mode(seen) == Some(ClusterMode::Replication);
     let ends_itself = (goal.elects() || goal == Goal::Replace) && set.update_strategy == ALL_GET_IT;
     if goal != Goal::Upgrade && rolling_out(seen) && !ends_itself && !held_up {
         return Some(unfinished(request, seen));

@@ -9,16 +9,19 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::election::{Bar, Candidate, Election, ElectionOutcome, NoElectionReason, ReportedPosition, Trust, elect};
-use crate::decide::recover::{Route, at_rest, route, were_apart, writes};
+use crate::decide::election::{
+    Bar, Candidate, Election, ElectionOutcome, NoElectionReason, ReportedPosition, Trust, elect_files,
+};
+use crate::decide::operation::manager;
+use crate::decide::recover::{Route, route, were_apart, writes};
 use crate::decide::rules::galera::NO_PRIMARY_SEEN;
 use crate::decide::rules::operations as rules;
 use crate::model::disk::Disk;
-use crate::model::fact::{Fact, Why};
+use crate::model::fact::Why;
 use crate::model::galera::Groups;
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
-use crate::model::snapshot::{Member, Snapshot};
+use crate::model::snapshot::Snapshot;
 
 use super::action::{Action, Range};
 use super::alone::is_alone;
@@ -27,13 +30,14 @@ use super::bootstrapping::{afterwards, begin_again, bootstrapping, onward, runni
 use super::choice::{RecoveryRequest, bootstrap_node, gives_up, unfit, way_out};
 use super::gates::{LEAVE, changed_outside, is_to_delete, wait};
 use super::goal::Goal;
+use super::manager::steering;
 use super::memo::{Memo, Recovery};
 use super::plan::{Decision, Plan, Refusal, Step};
 use super::preflight::claim_going;
 use super::procedure::{Completion, Procedure};
 use super::recoverable::obstacle;
 use super::stopped::{BootstrapNode, Stopped};
-use super::{hold, operator, trial, zero};
+use super::{hold, trial, zero};
 
 pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
     if asked.holds
@@ -41,7 +45,7 @@ pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&S
     {
         return Ok(Beginning::Refuse(refusal));
     }
-    let beginning = match operator::recovery(seen, stopped).filter(|_| asked.choice.is_none()) {
+    let beginning = match steering::recovery(seen, stopped).filter(|_| asked.choice.is_none()) {
         // The operator cannot be told to keep clients away.
         Some(beginning) if !(asked.holds && matches!(beginning, Beginning::Wait { .. })) => beginning,
         _ => by_steps(asked, seen, stopped)?,
@@ -105,18 +109,8 @@ impl Procedure for Recovering {
     }
 }
 
-/// The cluster as if it had no pods: the data directories that were read, and those that could not be.
-fn rests(seen: &Snapshot, memo: &Memo) -> Snapshot {
-    let mut resting = at_rest(seen, &memo.recovery.files);
-    resting.members.extend(memo.recovery.unread.iter().map(|(ordinal, why)| {
-        let server = Fact::Unknown(Why::NotRunning("its pod was stopped".to_owned()));
-        (*ordinal, Member { pod: None, server, files: Fact::Unknown(why.clone()) })
-    }));
-    resting
-}
-
 fn election(seen: &Snapshot, memo: &Memo) -> Election {
-    elect(&rests(seen, memo), &memo.recovery.positions)
+    elect_files(seen, &memo.recovery.files, &memo.recovery.unread, &memo.recovery.positions)
 }
 
 /// The state files with which the members start: as they are, or as the plan changes them before.
@@ -265,7 +259,7 @@ fn looking(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
     let set = &seen.objects.stateful_set;
     let mut steps = Vec::new();
     // mariadb-operator bootstraps its clusters itself.
-    if !is_alone(memo) && seen.objects.manager.view().is_none() && memo.recovery.files.is_empty() {
+    if !is_alone(memo) && !manager::bootstraps(seen) && memo.recovery.files.is_empty() {
         let any = memo.recovery.choice.as_ref().map_or(Ordinal(memo.range.start), |choice| choice.ordinal);
         steps.extend(trial::step(seen, memo, any, std::iter::empty()));
     }
@@ -293,7 +287,7 @@ fn looking(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
     }
     let election = election(seen, memo);
     let datadirs: BTreeMap<Ordinal, String> =
-        election.to_recover(&rests(seen, memo)).into_iter().map(|ordinal| (ordinal, files[&ordinal].datadir.clone())).collect();
+        election.to_recover().into_iter().map(|ordinal| (ordinal, files[&ordinal].datadir.clone())).collect();
     // Recovery writes: only after every member was read, or its loss was accepted (safety A4).
     let all_read = election.all_read() || choice.as_ref().is_some_and(|choice| gives_up(seen, choice, &election));
     if !datadirs.is_empty() && all_read {

@@ -20,8 +20,9 @@ use super::departure::heeded;
 use super::formation::{BACK, Formation, does_not_start, lead_to, make_writable, server};
 use super::gates::{bootstrapped_apart, changed_outside, wait};
 use super::learned::Learned;
+use super::manager;
+use super::manager::steering::{is_unread, unread};
 use super::memo::Memo;
-use super::operator::{is_unread, unread, view};
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
 use super::procedure::{Completion, Inquiry, Procedure};
 use super::stopped::Stopped;
@@ -147,7 +148,7 @@ impl Procedure for Restart {
         let due = due(seen, self);
         let restarted = |ordinal: &Ordinal| self.pods.contains_key(ordinal) && !due.contains(ordinal);
         match self.formation {
-            Formation::Replication { primary, writable: true } if restarted(&primary) && view(seen).is_none() => {
+            Formation::Replication { primary, writable: true } if restarted(&primary) && !manager::sets_roles(seen) => {
                 reopened(seen, primary)
             }
             _ => Decision::Done,

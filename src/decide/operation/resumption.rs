@@ -4,13 +4,13 @@ use crate::decide::helper::TrialResult;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::names::Target;
-use crate::model::operator::Steering;
 use crate::model::snapshot::Snapshot;
 
 use super::action::Range;
 use super::departure::acknowledge;
 use super::goal::Goal;
 use super::journal::{Holder, Operation};
+use super::manager;
 use super::memo::Recovery;
 use super::plan::{Decision, Plan, Refusal};
 
@@ -65,7 +65,7 @@ impl Operation {
     /// Continues from what other clients have set: the user sees the new plan, and confirms it.
     fn adopt_changes(&mut self, seen: &Snapshot) {
         let (memo, set) = (&mut self.memo, &seen.objects.stateful_set);
-        if let Some(now) = seen.objects.manager.view().map(Steering::of).filter(|now| !memo.steerings.contains(now)) {
+        if let Some(now) = manager::settings(seen).filter(|now| !memo.steerings.contains(now)) {
             memo.steerings = vec![now];
         }
         if !memo.ranges.contains(&Range::of(set)) || memo.revision != set.update_revision {

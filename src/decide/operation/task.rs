@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::expand::Expanding;
+use super::manager::scale::Operated;
+use super::manager::suspension::{Suspending, Unsuspending};
 use super::procedure::Procedure;
 use super::prune::Pruning;
 use super::rebuild::Rebuild;
@@ -14,10 +16,9 @@ use super::recover::Recovering;
 use super::replace::Replacing;
 use super::restart::Restart;
 use super::restore::Restoring;
-use super::scale::{Operated, Scale};
+use super::scale::Scale;
 use super::start::Starting;
 use super::stop::Stopping;
-use super::suspension::{Suspending, Unsuspending};
 use super::switchover::Switchover;
 use super::upgrade::Upgrade;
 

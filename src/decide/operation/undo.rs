@@ -3,13 +3,12 @@
 use crate::model::galera::Groups;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::operator::Steering;
 use crate::model::snapshot::Snapshot;
 
 use super::action::{Action, Range};
 use super::gates::{JOIN, together, unobserved_change, wait};
+use super::manager::steering;
 use super::memo::Memo;
-use super::operator;
 use super::plan::{Begun, Decision, Plan, Step};
 
 /// What to revert next. `stops`: the operation stops members, so each has to join again before the next one is started.
@@ -19,8 +18,8 @@ pub fn reverted(seen: &Snapshot, memo: &Memo, begun: &[Begun], stops: bool) -> D
         return wait;
     }
     let steered = begun.iter().any(|step| step.act.steering().is_some());
-    if steered && operator::view(seen).is_none() {
-        return operator::unread();
+    if steered && !steering::is_readable(seen) {
+        return steering::unread();
     }
     let now = Range::of(&seen.objects.stateful_set);
     // If another client has changed the range, it is left as it is.
@@ -38,7 +37,7 @@ pub fn reverted(seen: &Snapshot, memo: &Memo, begun: &[Begun], stops: bool) -> D
     let mut steps: Vec<Step> = files_back(seen, memo, begun);
     steps.extend(back.into_iter().map(|(from, to)| step(seen, from, to)));
     steps.extend(retained(seen, begun));
-    steps.extend(steering_back(seen, memo, begun));
+    steps.extend(steering::reverted(seen, memo, begun));
     if steps.is_empty() { Decision::Done } else { Decision::Go(Plan { steps, ..Plan::default() }) }
 }
 
@@ -46,25 +45,6 @@ pub fn reverted(seen: &Snapshot, memo: &Memo, begun: &[Begun], stops: bool) -> D
 pub fn retained(seen: &Snapshot, begun: &[Begun]) -> Option<Step> {
     let changed = begun.iter().any(|step| step.act == Action::WhenScaled { delete: false });
     (changed && !seen.objects.stateful_set.deletes_claims_when_scaled).then(Step::restore_when_scaled)
-}
-
-/// The settings of the operator are restored last, because it acts at once.
-fn steering_back(seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Vec<Step> {
-    let mut changes = begun.iter().filter_map(|step| step.act.steering());
-    let (Some(view), Some((before, _))) = (operator::view(seen), changes.clone().next()) else { return Vec::new() };
-    let now = Steering::of(view);
-    // Another client has changed them, or the change was never made.
-    if now == *before || !changes.any(|(_, to)| *to == now) {
-        return Vec::new();
-    }
-    let whole = memo
-        .bootstrap_node
-        .is_some_and(|bootstrap_node| together(seen, &memo.range.ordinals().collect(), bootstrap_node.state_uuid).is_ok());
-    if whole {
-        return operator::next(seen, view, before.clone(), memo.range);
-    }
-    let act = Action::Steer { from: now, to: before.clone() };
-    vec![Step::new("give back to mariadb-operator", "restore the settings of mariadb-operator", act)]
 }
 
 /// The steps that restore changed state files, before a server may start on them.

@@ -5,13 +5,13 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::formation::{Formation, server};
-use super::operator::view;
+use super::manager;
 use super::plan::Refusal;
 
 /// Whether a server is writable after a start. mariadb-operator makes its replicas read-only itself.
 pub fn starts_writable(seen: &Snapshot, ordinal: Ordinal) -> bool {
     let files = seen.members.get(&ordinal).and_then(|member| member.files.known().ok());
-    view(seen).is_none() && files.is_some_and(|disk| disk.starts_read_only == Some(false))
+    !manager::sets_roles(seen) && files.is_some_and(|disk| disk.starts_read_only == Some(false))
 }
 
 /// Why these pods must not be replaced: a replica among them is read-only now and would not be afterwards.
@@ -35,7 +35,9 @@ pub fn refused(seen: &Snapshot, formation: Formation, due: &[Ordinal]) -> Option
 /// The warning before a restart of replicas that are writable, and will be again.
 pub fn note(seen: &Snapshot, formation: Formation) -> Option<String> {
     let writable = |ordinal: &Ordinal| {
-        formation.is_replica(*ordinal) && view(seen).is_none() && server(seen, *ordinal).is_some_and(|server| !server.read_only)
+        formation.is_replica(*ordinal)
+            && !manager::sets_roles(seen)
+            && server(seen, *ordinal).is_some_and(|server| !server.read_only)
     };
     let pods: Vec<String> = seen.objects.stateful_set.wanted().filter(writable).map(|ordinal| seen.pod_name(ordinal)).collect();
     let primary = formation.primary().map_or_else(|| "the primary".to_owned(), |primary| seen.pod_name(primary));

@@ -12,8 +12,8 @@ use super::action::Range;
 use super::beginning::Beginning;
 use super::choice::{RecoveryRequest, not_one_of};
 use super::gates::LEAVE;
+use super::manager;
 use super::memo::{Memo, Recovery};
-use super::operator;
 use super::plan::Refusal;
 use super::preflight::MOST_ORDINALS;
 use super::stopped::Stopped;
@@ -24,13 +24,13 @@ use super::stopped::Stopped;
 /// The PVCs are not known.
 pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Option<Beginning<()>>, Why> {
     let now = Range::of(&seen.objects.stateful_set);
-    let operated = operator::view(seen);
+    let operated = manager::declared_members(seen);
     let Some(members) = asked.members else {
         let is_unsaid = now.replicas == 0 && operated.is_none();
         return Ok(is_unsaid.then(|| Beginning::Refuse(unsaid(asked, seen, stopped))));
     };
     let says = match operated {
-        Some(view) => Some(format!("spec.replicas of MariaDB {} is {}", view.name, view.spec.replicas)),
+        Some(members) => Some(format!("spec.replicas of MariaDB {} is {members}", seen.target.name)),
         None if now.replicas > 0 => Some(format!("spec.replicas is {}", now.replicas)),
         None => None,
     };

@@ -5,30 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::election::{At, Candidate, Election, elect};
+use crate::decide::election::{At, Candidate, Election, elect_files};
 use crate::decide::helper::StateChange;
-use crate::model::disk::{Disk, ServerProcess, StateFile};
-use crate::model::fact::{Fact, Why};
+use crate::model::disk::{Disk, StateFile};
 use crate::model::grastate::Grastate;
 use crate::model::names::Ordinal;
 use crate::model::recovered::Recovered;
-use crate::model::snapshot::{Member, Snapshot};
+use crate::model::snapshot::Snapshot;
 
 /// The election among files that were read while no server ran. `files` has every ordinal that counts.
 #[must_use]
 pub fn elect_at_rest(seen: &Snapshot, files: &BTreeMap<Ordinal, Disk>, recovered: &BTreeMap<Ordinal, Recovered>) -> Election {
-    elect(&at_rest(seen, files), recovered)
-}
-
-/// The cluster without pods, with these files on its volumes.
-#[must_use]
-pub fn at_rest(seen: &Snapshot, files: &BTreeMap<Ordinal, Disk>) -> Snapshot {
-    let member = |disk: &Disk| Member {
-        pod: None,
-        server: Fact::Unknown(Why::NotRunning("its pod was stopped".to_owned())),
-        files: Fact::Known(Disk { process: ServerProcess::None, ..disk.clone() }),
-    };
-    Snapshot { members: files.iter().map(|(ordinal, disk)| (*ordinal, member(disk))).collect(), ..seen.clone() }
+    elect_files(seen, files, &BTreeMap::new(), recovered)
 }
 
 /// Members that were alone in a primary component when they ended, and that are behind the bootstrap node. The others continued without

@@ -22,7 +22,7 @@ use super::rules::{galera, kubernetes};
 use super::verdict::verdict;
 
 pub use death::{Proof, proof};
-pub use files::{at_rest, elect_at_rest, were_apart, writes};
+pub use files::{elect_at_rest, were_apart, writes};
 
 /// Members that find each other again take seconds; a joiner may need an SST.
 const REFORM: Duration = Duration::from_secs(120);

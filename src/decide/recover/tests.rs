@@ -51,7 +51,7 @@ fn all_members_keep_the_state_uuid_and_their_recovered_positions() {
     let seen = healthy_galera();
     let files: BTreeMap<Ordinal, Disk> = (0..3).map(|ordinal| (Ordinal(ordinal), directory(None))).collect();
     let none = elect_at_rest(&seen, &files, &BTreeMap::new());
-    assert_eq!(none.to_recover(&at_rest(&seen, &files)).len(), 3);
+    assert_eq!(none.to_recover().len(), 3);
     assert_eq!(writes(Ordinal(1), &none, &files), BTreeMap::new(), "no position, nothing to write");
     let told: BTreeMap<Ordinal, Recovered> = [(0, 57), (1, 60), (2, 58)].map(|(n, at)| (Ordinal(n), recovered(at))).into();
     let election = elect_at_rest(&seen, &files, &told);

@@ -1,8 +1,9 @@
 //! Whether volumes can be expanded, and which of them are to be.
 
+use crate::decide::operation::manager::refusals;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::rules::operations as rules;
-use crate::decide::rules::volumes::{CLAIM_UNFIT, CLASS_EXPANDS_NOT, NEVER_SHRINKS, SIZE_OF_OPERATOR};
+use crate::decide::rules::volumes::{CLAIM_UNFIT, CLASS_EXPANDS_NOT, NEVER_SHRINKS};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::quantity::Quantity;
@@ -119,20 +120,7 @@ fn of_the_set(seen: &Snapshot, size: &Quantity) -> Option<Refusal> {
     if set.deletion.is_some() {
         return Some(Refusal::new(&rules::GOING, format!("the StatefulSet {name} is being deleted")));
     }
-    if let Some(operator) = seen.objects.manager.operator().filter(|operator| operator.owns) {
-        let (object, group) = (&operator.name, operator.group.name());
-        let summary = format!("the size of the volumes of {name} is set in MariaDB {object}: mariadb-operator expands them");
-        let patch = format!("{{\"spec\":{{\"storage\":{{\"size\":\"{size}\"}}}}}}");
-        return Some(
-            Refusal::new(&SIZE_OF_OPERATOR, summary)
-                .because([format!("ownerReferences of the StatefulSet: MariaDB {object}")])
-                .kubectl(&format!("patch mariadbs.{group} {object} --type merge -p {patch}")),
-        );
-    }
-    let owner = set.owner.as_ref()?;
-    let (kind, object) = (&owner.kind, &owner.name);
-    let summary = format!("{name} belongs to {kind} {object}, which may set the size of its volumes");
-    Some(Refusal::new(&rules::OWNED, summary).because([format!("ownerReferences of the StatefulSet: {kind} {object}")]))
+    refusals::expansion(seen, size)
 }
 
 fn obstacle(volume: &Volume) -> Option<String> {

@@ -13,8 +13,15 @@ mod properties;
 mod tests;
 
 use crate::model::folders::is_below;
-use crate::model::kubernetes::{StatefulSet, VolumeSource};
+use crate::model::kubernetes::{Claim, StatefulSet, VolumeSource};
 use crate::model::snapshot::Snapshot;
+
+/// The node on which the data of a PVC depends. A PVC records the node of its first pod, even if its volume is on the network and outlives
+/// the node. Such a volume must not count as lost, so a node that is down counts only if the volume is proven to be on its disk.
+#[must_use]
+pub fn node_of<'a>(seen: &Snapshot, claim: &'a Claim) -> Option<&'a String> {
+    claim.node.as_ref().filter(|_| claim.is_local == Some(true) || !seen.is_node_down(claim))
+}
 
 /// The claim template of the data directory. Others are for configuration, logs or backups.
 #[must_use]

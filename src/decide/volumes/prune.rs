@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use crate::decide::finding::Severity;
 use crate::decide::operation::gates::together_or_arbitrated;
+use crate::decide::operation::manager::refusals;
 use crate::decide::operation::plan::{Loss, Refusal};
 use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::operations as rules;
@@ -118,16 +119,7 @@ pub fn of_the_set(seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Option<R
         let because = format!("status.observedGeneration: {} of {}", set.observed_generation, set.generation);
         return Ok(Some(refused(summary, because).plugin(&format!("pvc prune {name}"))));
     }
-    if let Some(operator) = seen.objects.manager.operator().filter(|operator| operator.owns) {
-        let wanted = operator.view.known().map_err(Clone::clone)?.spec.replicas;
-        if wanted > set.replicas {
-            let summary =
-                format!("mariadb-operator is to run {wanted} members of {name}, but the StatefulSet has {}", set.replicas);
-            let because = format!("spec.replicas of MariaDB {}: {wanted}", operator.name);
-            return Ok(Some(refused(summary, because).plugin(&format!("status {name}"))));
-        }
-    }
-    Ok(None)
+    refusals::pruning(seen)
 }
 
 /// The refusal if an autoscaler may add members.

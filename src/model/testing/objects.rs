@@ -151,6 +151,7 @@ pub(crate) fn claim(ordinal: u32) -> Claim {
         access_modes: vec!["ReadWriteOnce".to_owned()],
         volume: Some(format!("pv-{ordinal}")),
         node: None,
+        is_local: None,
         provisioner: None,
     }
 }

@@ -217,7 +217,7 @@ pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
         next.push(explain(&rules::galera::DISTRUSTED));
     } else if matches!(report.stopped, Some(HelpersNotCreated::DryRun | HelpersNotCreated::Declined)) {
         next.push(again(&[]));
-    } else if report.election.all_read() && !report.election.to_recover(&report.seen).is_empty() {
+    } else if report.election.all_read() && !report.election.to_recover().is_empty() {
         next.push(again(&["--recover-positions"]));
     } else {
         next.push(plugin(&["status", name]));

@@ -91,15 +91,15 @@ fn after_a_crash_positions_must_be_recovered_and_then_the_furthest_is_elected() 
     let seen = killed();
     let election = elect(&seen, &none());
     assert_eq!(election.outcome, ElectionOutcome::Refused(vec![NoElectionReason::PositionUnknown(ordinals(&[0, 1, 2]))]));
-    assert_eq!(election.to_recover(&seen), ordinals(&[0, 1, 2]));
+    assert_eq!(election.to_recover(), ordinals(&[0, 1, 2]));
     let at = |seqno: u64| format!("{HISTORY}:{seqno}");
     let (low, high) = (at(2386), at(2392));
     let some = recovered([Some(&low), None, Some(&low)]);
-    assert_eq!(elect(&seen, &some).to_recover(&seen), ordinals(&[1]));
+    assert_eq!(elect(&seen, &some).to_recover(), ordinals(&[1]));
     let all = elect(&seen, &recovered([Some(&low), Some(&high), Some(&low)]));
     assert_eq!(all.outcome, elected(1, &[]));
     assert_eq!(all.candidates[&Ordinal(0)].losses, [CandidateLoss::WriteSets { of: ordinals(&[1]), from: 2387, to: 2392 }]);
-    assert!(all.to_recover(&seen).is_empty());
+    assert!(all.to_recover().is_empty());
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_half_copy_is_never_elected_and_never_in_the_way() {
         let election = elect(&seen, &recovered([Some(&full), Some(&full), None]));
         assert_eq!(election.outcome, elected(0, &[1]), "{mark}");
         assert_eq!(election.candidates[&Ordinal(2)].losses, []);
-        assert!(!elect(&seen, &none()).to_recover(&seen).contains(&Ordinal(2)));
+        assert!(!elect(&seen, &none()).to_recover().contains(&Ordinal(2)));
     }
 }
 

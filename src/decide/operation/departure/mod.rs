@@ -12,8 +12,8 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::action::Action;
+use super::manager;
 use super::memo::Memo;
-use super::operator::view;
 use super::plan::{Decision, Refusal};
 
 pub use one::Departure;
@@ -76,12 +76,7 @@ fn refusal(seen: &Snapshot, departure: &Departure, next: Ordinal) -> Refusal {
         || format!("how the server of {pod} ended: not seen; Kubernetes kills it when the grace period ends"),
         |end| format!("exit code of the server of {pod}: {} (SIGKILL)", end.exit_code),
     );
-    let field = match view(seen) {
-        Some(view) => {
-            format!("set in: spec.terminationGracePeriodSeconds of MariaDB {}, if its version supports that", view.name)
-        }
-        None => format!("set in: spec.template.spec.terminationGracePeriodSeconds of StatefulSet {name}"),
-    };
+    let field = format!("set in: {}", manager::grace_period_field(seen));
     let took = departure.gone.map(|gone| format!("time until it had stopped: {} s", gone.after_seconds));
     Refusal::new(&rules::OUTSTAYED, summary)
         .because([format!("terminationGracePeriodSeconds of {pod}: {}", departure.grace), field])

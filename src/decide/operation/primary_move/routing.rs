@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::decide::operation::action::{Action, PrimaryMove};
+use crate::decide::operation::manager;
 use crate::decide::operation::plan::Step;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{LabelledRole, POD_INDEX, POD_NAME, RoleLabel, Service};
@@ -82,7 +83,7 @@ fn is_own(seen: &Snapshot, service: &Service) -> bool {
 fn is_movable(seen: &Snapshot, label: &RoleLabel) -> bool {
     label.role == LabelledRole::Primary
         && !seen.objects.stateful_set.selector.contains_key(&label.key)
-        && seen.objects.manager.operator().is_none()
+        && !manager::sets_labels(seen)
 }
 
 fn label_of(seen: &Snapshot, ordinal: Ordinal) -> Option<&RoleLabel> {

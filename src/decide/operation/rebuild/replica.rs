@@ -4,26 +4,23 @@
 use serde::{Deserialize, Serialize};
 
 use crate::decide::errant::primary_for;
-use crate::decide::finding::NextCommand;
 use crate::decide::helper::taken;
 use crate::decide::operation::action::{Action, PrimaryMove};
 use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::{BACK, LAG, keeps_up, server};
 use crate::decide::operation::gates::wait;
 use crate::decide::operation::learned::Learned;
+use crate::decide::operation::manager;
 use crate::decide::operation::memo::Memo;
-use crate::decide::operation::operator::view;
 use crate::decide::operation::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
-use crate::decide::operation::preflight::rolling_out;
 use crate::decide::operation::primary_move::{Following, following, incomplete};
 use crate::decide::operation::procedure::{Completion, Procedure};
-use crate::decide::operation::scale::{gives, no_template};
+use crate::decide::operation::scale::gives;
 use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::primary::{REPLICA_STAYS, STRAYED};
 use crate::decide::rules::volumes as rules;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
-use crate::model::operator::OperatorView;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
@@ -66,7 +63,7 @@ pub fn begin(asked: &RebuildRequest, seen: &Snapshot) -> Result<Option<Beginning
 
 /// What the journal stores, or why the rebuild cannot begin.
 fn renewed(asked: &RebuildRequest, seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<Result<Renewed, Refusal>, Why> {
-    if let Some(refusal) = view(seen).and_then(|view| left_to_operator(asked, seen, view, primary)) {
+    if let Some(refusal) = manager::rebuild::left_to_operator(seen, asked.ordinal, asked.new_volume, primary) {
         return Ok(Err(refusal));
     }
     let lost = if asked.new_volume { volume::lost(seen, ordinal)? } else { volume::in_reach(seen, ordinal)? };
@@ -123,41 +120,6 @@ fn no_account(seen: &Snapshot, ordinal: Ordinal) -> Refusal {
         .kubectl(&format!("delete pod {pod}"))
         .plugin(&format!("status {name}"))
         .plugin(&format!("rebuild {pod}"))
-}
-
-/// Why the operator of the cluster has to be suspended first, or rebuilds the replica itself.
-fn left_to_operator(asked: &RebuildRequest, seen: &Snapshot, view: &OperatorView, primary: Ordinal) -> Option<Refusal> {
-    let (name, pod) = (&seen.target.name, seen.pod_name(asked.ordinal));
-    let refusal = |summary: String| Refusal::new(&REPLICA_STAYS, summary);
-    if asked.new_volume {
-        let because = format!("spec.replication.replica.recovery.enabled of MariaDB {}: must be true", view.name);
-        let change = r#"{"spec":{"replication":{"replica":{"recovery":{"enabled":true}}}}}"#;
-        let patch = format!("patch mariadbs.{} {} --type=merge -p {change}", view.group.name(), view.name);
-        let summary = format!("mariadb-operator creates new volumes for replicas of {name} itself");
-        return Some(no_template(seen, view).unwrap_or_else(|| refusal(summary).because([because]).kubectl(&patch)));
-    }
-    if view.spec.suspended {
-        return None;
-    }
-    if view.spec.primary_index.is_some() && view.spec.primary_index != view.status.current_primary_index {
-        let now = seen.pod_name(primary);
-        let summary = format!("mariadb-operator is moving the primary of {name}, and waits for {pod} without a time limit");
-        let closed = format!("{now}, the primary, stays read-only until then: the second command makes it writable again");
-        let mut refusal = refusal(summary).because([closed]).plugin(&format!("suspend {name}"));
-        refusal.by_hand.push(NextCommand::write(name, &now, "SET GLOBAL read_only = OFF"));
-        return Some(refusal.plugin(&format!("rebuild {pod}")).plugin(&format!("unsuspend {name}")));
-    }
-    let (summary, because) = if rolling_out(seen) {
-        let revision = format!("status.updateRevision: {}", seen.objects.stateful_set.update_revision);
-        (format!("mariadb-operator is replacing the pods of {name}, and may restart {pod} meanwhile"), revision)
-    } else if view.spec.recovers_replicas {
-        let setting = format!("spec.replication.replica.recovery.enabled of MariaDB {}: true", view.name);
-        (format!("mariadb-operator rebuilds replicas of {name} itself, perhaps at the same time"), setting)
-    } else {
-        return None;
-    };
-    let refusal = refusal(summary).because([because]).plugin(&format!("suspend {name}"));
-    Some(refusal.plugin(&format!("rebuild {pod}")).plugin(&format!("unsuspend {name}")))
 }
 
 /// Why no copy can be written beside the data of the replica, or replace it.

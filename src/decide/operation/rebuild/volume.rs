@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::decide::operation::action::Action;
 use crate::decide::operation::plan::{Refusal, Step};
 use crate::decide::rules::volumes as rules;
+use crate::decide::volumes::node_of;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Claim, NodeReady, OUT_OF_SERVICE};
 use crate::model::names::Ordinal;
@@ -44,7 +45,7 @@ fn claims(seen: &Snapshot, ordinal: Ordinal) -> Result<Vec<&Claim>, Why> {
 /// The nodes of the member: that of its pod, and those of its volumes.
 fn nodes(seen: &Snapshot, ordinal: Ordinal) -> Result<Vec<String>, Why> {
     let own = pod(seen, ordinal).and_then(|pod| pod.node.clone());
-    Ok(own.into_iter().chain(claims(seen, ordinal)?.into_iter().filter_map(|claim| claim.node.clone())).collect())
+    Ok(own.into_iter().chain(claims(seen, ordinal)?.into_iter().filter_map(|claim| node_of(seen, claim).cloned())).collect())
 }
 
 /// Without `--new-volume`: whether the old volume can be reached. Then no PVC is replaced.
@@ -55,7 +56,7 @@ pub fn in_reach(seen: &Snapshot, ordinal: Ordinal) -> Result<Result<Claims, Refu
     for node in nodes {
         match stand(seen, &node)? {
             Stand::Here => {}
-            Stand::Lost(proof) if !claims(seen, ordinal)?.iter().any(|claim| claim.node.as_ref() == Some(&node)) => {
+            Stand::Lost(proof) if !claims(seen, ordinal)?.iter().any(|claim| node_of(seen, claim) == Some(&node)) => {
                 let summary = format!(
                     "the pod {name} is still bound to its node {node}, which is gone; its volume is not known to be there"
                 );
@@ -78,7 +79,7 @@ pub fn lost(seen: &Snapshot, ordinal: Ordinal) -> Result<Result<Claims, Refusal>
     let name = seen.pod_name(ordinal);
     let mut lost = Claims::new();
     for claim in claims(seen, ordinal)? {
-        let Some(node) = &claim.node else { continue };
+        let Some(node) = node_of(seen, claim) else { continue };
         match stand(seen, node)? {
             Stand::Here => {}
             Stand::Away => return Ok(Err(away(&name, node))),
@@ -102,7 +103,7 @@ pub fn lost(seen: &Snapshot, ordinal: Ordinal) -> Result<Result<Claims, Refusal>
     if lost.is_empty() {
         let summary = format!("no volume of {name} is lost with its node, so it can be rebuilt on the old one");
         let told = claims(seen, ordinal)?.into_iter().map(|claim| {
-            let node = claim.node.as_deref().unwrap_or("none is known");
+            let node = node_of(seen, claim).map_or("none is known", String::as_str);
             format!("node of PVC {}: {node}", claim.name)
         });
         let told: Vec<String> = told.collect();
@@ -139,7 +140,7 @@ pub fn replace(seen: &Snapshot, ordinal: Ordinal, lost: &Claims) -> Result<Vec<S
 pub fn came_back(seen: &Snapshot, ordinal: Ordinal, lost: &Claims) -> Result<Option<Refusal>, Why> {
     for claim in claims(seen, ordinal)?.into_iter().filter(|claim| claim.deletion.is_none()) {
         if lost.get(&claim.name) == Some(&claim.uid)
-            && let Some(node) = &claim.node
+            && let Some(node) = node_of(seen, claim)
             && !matches!(stand(seen, node)?, Stand::Lost(_))
         {
             let name = seen.pod_name(ordinal);

@@ -5,7 +5,7 @@ use uuid::Uuid;
 use crate::decide::logs::window;
 use crate::decide::operation::action::Range;
 use crate::decide::operation::formation::server;
-use crate::decide::operation::operator::view;
+use crate::decide::operation::manager;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::restore as rules;
@@ -65,8 +65,7 @@ pub(super) fn examine(
     }
     let examined = || {
         // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
-        let known =
-            [Some(now.replicas), stopped.map(|stopped| stopped.range.replicas), view(seen).map(|view| view.spec.replicas)];
+        let known = [Some(now.replicas), stopped.map(|stopped| stopped.range.replicas), manager::declared_members(seen)];
         let range = match (known.into_iter().flatten().find(|members| *members > 0), asked.members) {
             (Some(known), Some(given)) if known != given => return Err(format!("it has {known} members: leave out --replicas")),
             (known, given) => now.with(known.or(given).ok_or("it is scaled to 0: give its number of members with --replicas")?),
@@ -170,7 +169,7 @@ fn kind(seen: &Snapshot, range: Range) -> Result<(bool, Option<Ordinal>), String
         Topology::Single => Ok((false, only)),
         Topology::Unknown { .. } | Topology::Replication { primary: Primary::Unclear } => {
             let has_signs = seen.members.is_empty() && !seen.objects.stateful_set.layout.galera_signs.is_empty();
-            Ok((view(seen).map_or(has_signs, |view| view.spec.mode == ClusterMode::Galera), only))
+            Ok((manager::declared_mode(seen).map_or(has_signs, |mode| mode == ClusterMode::Galera), only))
         }
         Topology::Replication { .. } | Topology::Independent => {
             Err("its servers do not all replicate from one primary in the StatefulSet".to_owned())

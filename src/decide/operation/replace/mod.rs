@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::finding::NextCommand;
+use crate::decide::operation::manager;
 use crate::model::disk::{Disk, StateFile};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -130,7 +131,7 @@ impl Replacing {
     fn preparing(&self, seen: &Snapshot, memo: &Memo) -> Vec<Step> {
         let mut steps = Vec::new();
         if self.reached < Reached::Staged {
-            if self.roles.is_galera && memo.range.replicas > 1 && seen.objects.manager.view().is_none() {
+            if self.roles.is_galera && memo.range.replicas > 1 && !manager::bootstraps(seen) {
                 steps.extend(trial::step(seen, memo, Ordinal(memo.range.start), std::iter::empty()));
             }
             let RestorePoint { place, backup, until } = &self.point;

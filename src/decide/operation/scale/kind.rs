@@ -1,11 +1,9 @@
 //! Refusals for clusters that cannot be scaled and for numbers that are not supported, with what to do instead.
 
 use crate::decide::operation::action::Range;
-use crate::decide::operation::operator;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::preflight::MOST_ORDINALS;
 use crate::decide::rules::operations as rules;
-use crate::model::operator::{ClusterMode, OperatorView};
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
 
@@ -71,57 +69,4 @@ pub fn not_scaled(seen: &Snapshot, topology: &Topology, replicas: u32) -> Refusa
             Refusal::new(&rules::NOT_SCALED, summary).plugin(&format!("status {name}"))
         }
     }
-}
-
-/// A cluster of mariadb-operator that cannot be scaled one member at a time (safety F5). The printed command patches the `MariaDB` object,
-/// because its scale subresource skips the operator's checks (F4a). Replicas can be scaled one at a time: [`super::operated`].
-pub fn operated(seen: &Snapshot, now: Range, replicas: u32) -> Option<Refusal> {
-    let view = operator::view(seen)?;
-    if view.spec.mode == ClusterMode::Replication && replicas >= 2 {
-        return None;
-    }
-    let name = &seen.target.name;
-    let because = match view.spec.mode {
-        ClusterMode::Galera => "mariadb-operator adds or removes all members at once, and then restarts the others".to_owned(),
-        ClusterMode::Replication => "mariadb-operator requires at least two servers for replication".to_owned(),
-        ClusterMode::Standalone => "the MariaDB object defines a single server without replication".to_owned(),
-    };
-    let summary = format!("mariadb-operator scales {name} itself, and not one member at a time");
-    let refusal = Refusal::new(&rules::OPERATOR_SCALES, summary).because([because]);
-    let refusal = refusal.because(obstacles(seen, view, now, replicas));
-    let Some((replicas, even)) = asked(view, now, replicas) else { return Some(refusal.plugin(&format!("status {name}"))) };
-    let even = if even { ",\"replicasAllowEvenNumber\":true" } else { "" };
-    let patch = format!("{{\"spec\":{{\"replicas\":{replicas}{even}}}}}");
-    Some(refusal.kubectl(&format!("patch mariadbs.{} {} --type=merge -p {patch}", view.group.name(), view.name)))
-}
-
-/// The number of replicas to request from the operator, and whether an even number must be allowed. `None`: it would refuse.
-fn asked(view: &OperatorView, now: Range, replicas: u32) -> Option<(u32, bool)> {
-    if replicas < 2 || replicas == now.replicas || view.spec.primary_index.is_some_and(|primary| primary.0 >= replicas) {
-        return None;
-    }
-    match view.spec.mode {
-        ClusterMode::Galera => Some((replicas, replicas.is_multiple_of(2))),
-        ClusterMode::Replication | ClusterMode::Standalone => None,
-    }
-}
-
-fn obstacles(seen: &Snapshot, view: &OperatorView, now: Range, replicas: u32) -> Vec<String> {
-    let mut obstacles = Vec::new();
-    if view.spec.suspended {
-        obstacles.push("spec.suspend of the MariaDB object: true, so the operator does nothing now".to_owned());
-    }
-    if replicas < 2 && view.spec.mode != ClusterMode::Standalone {
-        obstacles.push(format!("mariadb-operator refuses `replicas: {replicas}` for a cluster"));
-    }
-    if let Some(primary) = view.spec.primary_index.filter(|primary| primary.0 >= replicas && replicas > 0) {
-        obstacles.push(format!("the primary {} would be removed: mariadb-operator refuses that", seen.pod_name(primary)));
-    }
-    let set = &seen.objects.stateful_set;
-    let stale = seen.objects.claims.known().into_iter().flatten().filter(|claim| {
-        let ordinal = set.ordinal_of_claim(&claim.name);
-        ordinal.is_some_and(|ordinal| (now.end()..now.with(replicas).end()).contains(&ordinal.0))
-    });
-    obstacles.extend(stale.map(|claim| format!("PVC {} already exists: it would be reused as it is", claim.name)));
-    obstacles
 }

@@ -10,11 +10,10 @@ mod inwards;
 mod kind;
 mod left;
 mod memo;
-pub mod operated;
 mod outwards;
 mod seeding;
 mod stale;
-mod steps;
+pub(super) mod steps;
 #[cfg(test)]
 mod tests;
 mod whole;
@@ -34,6 +33,7 @@ use super::beginning::Beginning;
 use super::bootstrapping::second_cluster;
 use super::gates::{LEAVE, changed_outside, galera, leaving, observed, wait};
 use super::learned::Learned;
+use super::manager::refusals;
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
 use super::preflight::{MOST_ORDINALS, going};
@@ -46,8 +46,6 @@ use steps::{around, members, not_now};
 use whole::whole;
 
 pub use memo::{Scale, ScaleRequest, Volumes};
-pub use operated::Operated;
-pub(super) use operated::{denied, no_template, under_way};
 pub(super) use seeding::gives;
 pub use seeding::{MADE_BY, claim};
 pub use steps::kept;
@@ -55,7 +53,7 @@ pub use steps::kept;
 /// The refusals that do not depend on the servers.
 pub(super) fn refused(number: &ScaleRequest, seen: &Snapshot) -> Option<Refusal> {
     let now = Range::of(&seen.objects.stateful_set);
-    kind::operated(seen, now, number.replicas).or_else(|| not_to(seen, now, number))
+    refusals::scale(seen, now, number.replicas).or_else(|| not_to(seen, now, number))
 }
 
 pub(super) fn begin(number: &ScaleRequest, seen: &Snapshot) -> Result<Beginning<Scale>, Why> {

@@ -10,7 +10,7 @@ use crate::model::names::Ordinal;
 use crate::model::quorum::Quorum;
 use crate::model::snapshot::Snapshot;
 
-pub(super) fn not_now(seen: &Snapshot, because: impl IntoIterator<Item = String>) -> Refusal {
+pub fn not_now(seen: &Snapshot, because: impl IntoIterator<Item = String>) -> Refusal {
     let name = &seen.target.name;
     let summary = format!("{name} is not healthy, so no member is added or removed");
     Refusal::new(&rules::SCALE_NOT_NOW, summary).may_pass().because(because).plugin(&format!("status {name}"))
@@ -18,7 +18,7 @@ pub(super) fn not_now(seen: &Snapshot, because: impl IntoIterator<Item = String>
 
 /// The steps, after one that sets `whenScaled` to Retain and before one that restores Delete (safety B2). The latter deletes no PVC of a
 /// pod that is gone: Kubernetes applies the policy when a pod leaves the range, and then deletes the PVC with the pod.
-pub(super) fn around(seen: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step> {
+pub fn around(seen: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step> {
     if !memo.deleted_claims {
         return steps;
     }
@@ -35,14 +35,14 @@ pub(super) fn around(seen: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step
     all
 }
 
-pub(super) fn keep() -> Step {
+pub fn keep() -> Step {
     let say = "set whenScaled to Retain: otherwise Kubernetes would delete the volumes of removed pods";
     let step = Step::new("keep the volumes", say, Action::WhenScaled { delete: false });
     Step { undo: Some(Action::WhenScaled { delete: true }), ..step }
 }
 
 /// How many members may fail at once, and whether an odd number would be as good.
-pub(super) fn arithmetic(replicas: u32, quorum: Option<&Quorum>) -> Option<String> {
+pub fn arithmetic(replicas: u32, quorum: Option<&Quorum>) -> Option<String> {
     let (spare, usual) = (quorum?.spare(), (replicas as usize).saturating_sub(1) / 2);
     let told = match replicas {
         1 => "A single member has no redundancy: no client can connect while its pod is down, and its volume has the only copy. After a \
@@ -60,11 +60,11 @@ pub(super) fn arithmetic(replicas: u32, quorum: Option<&Quorum>) -> Option<Strin
     Some(told)
 }
 
-pub(super) fn members(count: u32) -> String {
+pub fn members(count: u32) -> String {
     if count == 1 { "1 member".to_owned() } else { format!("{count} members") }
 }
 
-pub(super) fn names(seen: &Snapshot, ordinals: impl IntoIterator<Item = Ordinal>) -> String {
+pub fn names(seen: &Snapshot, ordinals: impl IntoIterator<Item = Ordinal>) -> String {
     ordinals.into_iter().map(|ordinal| seen.pod_name(ordinal)).collect::<Vec<_>>().join(", ")
 }
 

@@ -3,7 +3,7 @@
 use crate::decide::operation::action::PrimaryMove;
 use crate::decide::operation::formation::{lag, server};
 use crate::decide::operation::goal::Goal;
-use crate::decide::operation::operator::view;
+use crate::decide::operation::manager;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::primary_move::{PromotionObstacle, away, incomplete, remedies, written_alone};
 use crate::decide::rules::primary::CANNOT_LEAD;
@@ -61,7 +61,7 @@ pub fn replicas(seen: &Snapshot, primary: Ordinal) -> Vec<Ordinal> {
 /// # Errors
 /// A fact that is needed is not known.
 pub fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, external: bool) -> Result<Option<PromotionObstacle>, Why> {
-    if view(seen).is_none() {
+    if !manager::sets_roles(seen) {
         return Ok(planned(seen, from, to, external)?.err());
     }
     let both = server(seen, to).zip(server(seen, from)).filter(|(new, _)| new.galera.is_none());

@@ -6,8 +6,7 @@
 
 mod candidates;
 pub mod failover;
-mod operated;
-mod refusals;
+pub(super) mod refusals;
 pub mod scorecard;
 mod strays;
 #[cfg(test)]
@@ -31,13 +30,13 @@ use super::formation::{Formation, server};
 use super::gates::{AGREE, wait};
 use super::goal::Goal;
 use super::learned::Learned;
+use super::manager::{self, switchover as operated};
 use super::memo::Memo;
-use super::operator::view;
 use super::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
 use super::primary_move::{AWAITED, away, away_note, routing, written_alone};
 use super::procedure::{Completion, Inquiry, Procedure};
 use super::stopped::Stopped;
-use refusals::{cannot, elsewhere, no_role};
+use refusals::{cannot, no_role};
 
 /// What is asked for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -169,7 +168,7 @@ pub(super) fn begin(asked: &Promotion, seen: &Snapshot) -> Result<Beginning<Swit
         let refusal = Refusal::new(&rules::NOT_IN_STEP, summary).may_pass().because([why]).plugin(&format!("status {name}"));
         return Ok(Beginning::Refuse(refusal));
     }
-    let switchover = if view(seen).is_some() {
+    let switchover = if manager::sets_roles(seen) {
         let chosen = candidates::choose(seen, from, to, asked)?;
         operated::is_ready(seen).and(chosen).map(|to| Switchover::new(from, to, SwitchoverMethod::Operator {}))
     } else if is_plain {
@@ -208,7 +207,7 @@ fn primary(seen: &Snapshot, named: Option<Ordinal>) -> Result<Result<Ordinal, Re
     let topology = Topology::of(seen);
     let is_meant = |ordinal: &Ordinal| {
         let leads = server(seen, *ordinal).is_some_and(|server| !server.read_only && server.channels.is_empty());
-        leads && view(seen).is_none()
+        leads && !manager::sets_roles(seen)
     };
     Ok(match topology {
         Topology::Replication { primary: Primary::Pod(primary) } => Ok(primary),
@@ -261,7 +260,7 @@ impl Switchover {
     }
 
     /// How the servers replicate when it is complete.
-    fn formation(&self, seen: &Snapshot) -> Result<Formation, String> {
+    pub(super) fn formation(&self, seen: &Snapshot) -> Result<Formation, String> {
         formation(seen, self.to, true)
     }
 }
@@ -273,7 +272,7 @@ fn left_out(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ord
 
 /// Whether its servers replicate, and no operator manages them.
 fn is_plain(seen: &Snapshot) -> bool {
-    view(seen).is_none() && Topology::of(seen) != Topology::Galera
+    !manager::sets_roles(seen) && Topology::of(seen) != Topology::Galera
 }
 
 /// Whether every server but these responds and has caught up with the primary.
@@ -282,7 +281,7 @@ fn in_step(seen: &Snapshot, primary: Ordinal, but: &BTreeSet<Ordinal>, behind: u
     formation(seen, primary, writable)?.within(seen, but, behind)
 }
 
-fn formation(seen: &Snapshot, primary: Ordinal, writable: bool) -> Result<Formation, String> {
+pub(super) fn formation(seen: &Snapshot, primary: Ordinal, writable: bool) -> Result<Formation, String> {
     if Topology::of(seen) != Topology::Galera {
         return Ok(Formation::Replication { primary, writable });
     }
@@ -377,7 +376,7 @@ impl Procedure for Switchover {
     /// What another client has told mariadb-operator.
     fn adopts(&mut self, seen: &Snapshot, _begun: &[Begun]) -> bool {
         if matches!(self.way, SwitchoverMethod::Operator { .. }) {
-            self.moved = view(seen).is_some_and(|view| view.spec.primary_index == Some(self.to));
+            self.moved = operated::is_requested(seen, self.to);
         }
         false
     }

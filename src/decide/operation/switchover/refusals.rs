@@ -2,7 +2,7 @@
 
 use crate::decide::operation::formation::server;
 use crate::decide::operation::goal::Goal;
-use crate::decide::operation::operator::view;
+use crate::decide::operation::manager;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::primary_move::{PromotionObstacle, remedies};
 use crate::decide::operation::writable::starts_writable;
@@ -40,7 +40,7 @@ pub fn cannot(seen: &Snapshot, goal: Goal, (from, to): (Ordinal, Ordinal), obsta
 fn settings(seen: &Snapshot, from: Ordinal, to: Ordinal) -> impl Iterator<Item = String> {
     let logs = server(seen, to).is_none_or(|new| new.binlog.enabled && new.binlog.logs_replicated);
     let missing = [(!logs, to, "log_bin, log_slave_updates=ON"), (starts_writable(seen, from), from, "read_only=ON")];
-    let missing = missing.into_iter().filter(|(is_missing, ..)| *is_missing && view(seen).is_none());
+    let missing = missing.into_iter().filter(|(is_missing, ..)| *is_missing && !manager::sets_roles(seen));
     missing.map(|(_, ordinal, setting)| format!("required in the configuration of {}: {setting}", seen.pod_name(ordinal)))
 }
 

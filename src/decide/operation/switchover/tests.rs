@@ -1,6 +1,6 @@
 use super::*;
 use crate::decide::operation::intent::Intent;
-use crate::decide::operation::operated_primary::{BRIEF, waits_again};
+use crate::decide::operation::manager::primary::{BRIEF, waits_again};
 use crate::decide::operation::testing::{New, begun};
 use crate::model::fact::Fact;
 use crate::model::gitops::GitOps;

@@ -6,7 +6,6 @@
 
 mod path;
 mod pods;
-mod rollout;
 #[cfg(test)]
 mod tests;
 mod way;
@@ -28,15 +27,15 @@ use super::departure::heeded;
 use super::formation::{Formation, server};
 use super::gates::{bootstrapped_apart, unobserved_change, wait};
 use super::learned::{Learned, Tried};
+use super::manager::steering::{PASS, is_unread, unread};
 use super::memo::Memo;
-use super::operator::{PASS, is_unread, unread};
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
 use super::primary_move::AWAITED;
 use super::procedure::{Completion, Inquiry, Procedure};
 use super::stopped::Stopped;
 
+use super::manager::rollout::{held_back, not_passed_on};
 use pods::{due, image_of, is_new, replaced, unstarted};
-use rollout::{held_back, not_passed_on};
 use way::UpgradePlanner;
 
 pub use path::tag_version;

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::decide::exit::database;
 use crate::decide::finding::Severity;
 use crate::decide::rules::operations as rules;
-use crate::decide::verdict::{before, verdict};
+use crate::decide::verdict::verdict;
+use crate::decide::volumes::node_of;
 use crate::model::galera::Groups;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
@@ -16,7 +17,7 @@ use crate::model::version::Version;
 use super::super::action::Rollout;
 use super::super::formation::{Formation, does_not_start, server};
 use super::super::learned::Tried;
-use super::super::operator::view;
+use super::super::manager;
 use super::super::plan::Refusal;
 use super::super::writable;
 use super::{Upgrade, path};
@@ -118,7 +119,7 @@ pub fn unwell(seen: &Snapshot) -> Option<Refusal> {
 pub fn required_switchover(seen: &Snapshot, primary: Ordinal, open: &[Ordinal]) -> Option<(Ordinal, Ordinal)> {
     let lowest = seen.objects.stateful_set.wanted().next().filter(|lowest| *lowest != primary)?;
     let older = |ordinal: Ordinal| ordinal < primary && (open.contains(&ordinal) || !is_new(seen, ordinal));
-    let needed = view(seen).is_none() && open.contains(&primary) && seen.objects.stateful_set.wanted().any(older);
+    let needed = !manager::sets_roles(seen) && open.contains(&primary) && seen.objects.stateful_set.wanted().any(older);
     needed.then_some((primary, lowest))
 }
 
@@ -154,8 +155,13 @@ pub fn misplaced(
     open.iter().filter(|ordinal| !broken.contains(ordinal)).find_map(|ordinal| {
         let pod = seen.members.get(ordinal)?.pod.as_ref()?;
         let node = nodes?.iter().find(|node| Some(&node.name) == pod.node.as_ref() && node.cordoned)?;
-        let own =
-            seen.objects.claims.known().ok()?.iter().find(|claim| pod.claims.contains(&claim.name) && claim.node.is_some())?;
+        let own = seen
+            .objects
+            .claims
+            .known()
+            .ok()?
+            .iter()
+            .find(|claim| pod.claims.contains(&claim.name) && node_of(seen, claim).is_some())?;
         let summary =
             format!("{} could not start again: its node {} is cordoned, and its volume may be there", pod.name, node.name);
         Some(
@@ -231,7 +237,7 @@ pub fn notes(seen: &Snapshot, upgrade: &Upgrade, open: &[Ordinal]) -> Vec<String
         );
     }
     if crosses {
-        notes.push(backed_up(seen));
+        notes.push(manager::rollout::backed_up(seen));
     }
     notes.extend(upgrade.formation.moving_note(seen, open));
     notes.extend(elsewhere(seen, upgrade, open));
@@ -254,27 +260,6 @@ fn elsewhere(seen: &Snapshot, upgrade: &Upgrade, open: &[Ordinal]) -> Option<Str
              must not be older than its primary."
         )
     })
-}
-
-/// What is known of backups: after an upgrade to a newer series, only a backup restores the old state.
-fn backed_up(seen: &Snapshot) -> String {
-    let name = &seen.target.name;
-    let Some(operator) = seen.objects.manager.operator().filter(|operator| operator.owns) else {
-        return format!("It is unknown whether {name} has a backup: make one, and test that it can be restored.");
-    };
-    match operator.backups.known() {
-        Err(why) => format!("The backups of {name} could not be read: {why}"),
-        Ok(backups) => {
-            let last = backups.iter().filter_map(|backup| Some((backup.last_success()?, backup))).max_by_key(|(at, _)| *at);
-            match last {
-                Some((at, backup)) => {
-                    let (kind, ago) = (backup.kind.name(), before(seen.taken, at));
-                    format!("The newest backup of {name} that is known to have succeeded is {kind} {}, {ago} ago.", backup.name)
-                }
-                None => format!("No backup of {name} is known to have succeeded."),
-            }
-        }
-    }
 }
 
 /// Whether Galera members rejoin by IST or SST, according to the write set cache of the donors.

@@ -283,7 +283,7 @@ fn the_operator_is_asked_by_its_own_object() {
         (ClusterMode::Standalone, 3, None),
     ] {
         let refusal =
-            crate::decide::operation::scale::kind::operated(&owned(mode), Range { start: 0, replicas: 3 }, replicas).unwrap();
+            crate::decide::operation::manager::refusals::scale(&owned(mode), Range { start: 0, replicas: 3 }, replicas).unwrap();
         let told = format!("{:?}", refusal.by_hand);
         let words = patch.map(|patch| format!("{patch:?}"));
         assert_eq!(refusal.rule.code, "MDB745");

@@ -18,10 +18,10 @@ use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::{does_not_start, server};
 use crate::decide::operation::gates::wait;
 use crate::decide::operation::goal::Goal;
-use crate::decide::operation::operator::view;
+use crate::decide::operation::manager;
 use crate::decide::operation::plan::{Decision, Loss, Plan, Refusal, Step};
 use crate::decide::operation::primary_move::AWAITED;
-use crate::decide::rules::operations::{NOT_THIS_KIND, OWNED};
+use crate::decide::rules::operations::NOT_THIS_KIND;
 use crate::decide::rules::primary::{CANNOT_LEAD, PRIMARY_RESPONDS, PROMOTION_MAY_LOSE};
 use crate::model::fact::{Obstacle, Why};
 use crate::model::names::Ordinal;
@@ -72,7 +72,7 @@ pub fn begin(asked: &FailoverRequest, seen: &Snapshot) -> Result<Beginning<Switc
         topology => return Ok(Beginning::Refuse(no_role(seen, &topology))),
     };
     let isolated = is_isolated(seen, from);
-    if let Some(refusal) = by_operator(seen, from).or_else(|| responds(seen, from).filter(|_| !isolated)) {
+    if let Some(refusal) = manager::refusals::failover(seen, from).or_else(|| responds(seen, from).filter(|_| !isolated)) {
         return Ok(Beginning::Refuse(refusal));
     }
     if let Some(refusal) = may_run(seen, from, "failover")? {
@@ -103,25 +103,6 @@ pub fn begin(asked: &FailoverRequest, seen: &Snapshot) -> Result<Beginning<Switc
 /// uid of the pod of a server.
 fn uid(seen: &Snapshot, ordinal: Ordinal) -> Option<String> {
     Some(seen.members.get(&ordinal)?.pod.as_ref()?.uid.clone())
-}
-
-/// mariadb-operator fails over by itself, or can be configured to.
-fn by_operator(seen: &Snapshot, from: Ordinal) -> Option<Refusal> {
-    let view = view(seen)?;
-    let (name, pod) = (&seen.target.name, seen.pod_name(from));
-    let refusal = |summary: String| Refusal::new(&OWNED, summary).because([view.says()]);
-    if view.spec.suspended {
-        let summary = format!("mariadb-operator is suspended for {name}: it would replace {pod} as the primary otherwise");
-        return Some(refusal(summary).plugin(&format!("unsuspend {name}")));
-    }
-    if view.spec.auto_failover == Some(true) {
-        let summary = format!("mariadb-operator replaces {pod} as the primary by itself (autoFailover)");
-        return Some(refusal(summary).plugin(&format!("status {name} --watch")));
-    }
-    let group = view.group.name();
-    let change = r#"{"spec":{"replication":{"primary":{"autoFailover":true}}}}"#;
-    let summary = format!("only mariadb-operator can replace {pod} as the primary, and autoFailover is not enabled");
-    Some(refusal(summary).kubectl(&format!("patch mariadbs.{group} {} --type=merge -p {change}", view.name)))
 }
 
 fn responds(seen: &Snapshot, from: Ordinal) -> Option<Refusal> {

@@ -6,6 +6,7 @@ use crate::decide::operation::action::Range;
 use crate::decide::operation::formation::Formation;
 use crate::decide::operation::gates::against;
 use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::scale::steps::names;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Claim;
@@ -14,7 +15,6 @@ use crate::model::operator::{BackupKind, Condition, OperatorBackup, OperatorView
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use super::super::steps::names;
 use super::Operated;
 
 /// Conditions that are False while something is in progress or has failed. One that does not exist was never needed.

@@ -4,13 +4,13 @@
 //! until `rpl_semi_sync_master_timeout` is over: 10 s by default, in which no client can write (25.10.4, seen). That variable is lowered
 //! before, and restored afterwards.
 
+use crate::decide::operation::action::Action;
+use crate::decide::operation::formation::{Formation, lead_to, leads, server};
+use crate::decide::operation::plan::Step;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::action::Action;
-use super::formation::{Formation, lead_to, leads, server};
-use super::operator::view;
-use super::plan::Step;
+use super::view;
 
 /// How long the new primary waits for an acknowledgement while the operator moves it. In milliseconds.
 pub const BRIEF: u64 = 50;
@@ -48,7 +48,7 @@ impl Formation {
 
     /// A restarted replica of mariadb-operator that is writable, because its configuration does not say read-only. The operator makes it
     /// read-only if it checks before replication runs, and otherwise never (25.10.4, seen: writable for six minutes, until the test ended).
-    pub(super) fn closing(self, seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Step> {
+    pub fn closing(self, seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Step> {
         let Self::Replication { primary, writable } = self else { return None };
         let view = view(seen)?;
         // A server that is about to be promoted stays writable.
@@ -75,7 +75,7 @@ pub fn waits(seen: &Snapshot, ordinal: Ordinal) -> Option<u64> {
 }
 
 /// Restores the variable where the plugin was killed before it did. The operator gives all servers the same value.
-pub(super) fn waits_again(seen: &Snapshot) -> Option<Step> {
+pub fn waits_again(seen: &Snapshot) -> Option<Step> {
     let view = view(seen)?;
     if view.spec.primary_index.is_some_and(|wanted| Some(wanted) != view.status.current_primary_index) {
         return None;

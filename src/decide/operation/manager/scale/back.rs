@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::decide::operation::action::{Action, Range};
 use crate::decide::operation::gates::{LEAVE, leaving, unobserved_change, wait};
+use crate::decide::operation::manager::{self, steering};
 use crate::decide::operation::memo::Memo;
-use crate::decide::operation::operator;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorView;
@@ -16,7 +16,7 @@ use super::{Operated, PASSES, call_off, suspended, tidy, way};
 
 /// The next step of the abort.
 pub fn taken_back(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Decision {
-    let Some(view) = operator::view(seen) else { return operator::unread() };
+    let Some(view) = manager::view(seen) else { return steering::unread() };
     if let Some(wait) = unobserved_change(seen) {
         return wait;
     }
@@ -91,7 +91,7 @@ fn ended(seen: &Snapshot, operated: &Operated, view: &OperatorView, before: Rang
 /// After a timeout, cancels a number that the operator has not applied yet: it would do so later, while no command checks the result
 /// (safety B7). The same applies to a new pod that could not be scheduled.
 pub fn settled(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Option<Step> {
-    let view = operator::view(seen)?;
+    let view = manager::view(seen)?;
     let now = Range::of(&seen.objects.stateful_set);
     if !operated.told.contains(&view.spec.replicas) {
         return None;

@@ -2,6 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::operation::action::Range;
+use crate::decide::operation::beginning::Beginning;
+use crate::decide::operation::gates::{JOIN, galera, together, wait};
+use crate::decide::operation::goal::Goal;
+use crate::decide::operation::memo::Memo;
+use crate::decide::operation::plan::{Decision, Plan, Refusal};
+use crate::decide::operation::procedure::{Completion, Procedure};
+use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::galera::Groups;
@@ -9,17 +17,10 @@ use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, OperatorView, Steering};
 use crate::model::snapshot::Snapshot;
 
-use super::action::Range;
-use super::beginning::Beginning;
-use super::gates::{JOIN, galera, together, wait};
-use super::goal::Goal;
-use super::memo::Memo;
-use super::operator::{PASS, giving_back, is_lost_to, left, next, stands_still, suspend, switch_left, view};
-use super::plan::{Decision, Plan, Refusal};
-use super::procedure::{Completion, Procedure};
-use super::stopped::Stopped;
+use super::steering::{PASS, giving_back, is_lost_to, left, next, stands_still, suspend, switch_left};
+use super::view;
 
-pub(super) fn begin(goal: Goal, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
+pub fn begin(goal: Goal, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
     let name = &seen.target.name;
     let Some(view) = view(seen) else {
         let summary = format!("no mariadb-operator manages {name}: there is nothing to {}", goal.verb());

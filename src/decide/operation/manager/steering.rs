@@ -8,6 +8,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::decide::election::{Election, ElectionOutcome, NoElectionReason, OperatorChoice, Trust, elect};
+use crate::decide::operation::action::{Action, Range};
+use crate::decide::operation::beginning::Beginning;
+use crate::decide::operation::gates::{AGREE, JOIN, together, wait};
+use crate::decide::operation::memo::{Memo, Recovery};
+use crate::decide::operation::plan::{Begun, Decision, Plan, Refusal, Step};
+use crate::decide::operation::stopped::Stopped;
 use crate::decide::recover::{Route, route};
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
@@ -16,28 +22,17 @@ use crate::model::operator::{ClusterMode, GaleraRecovery, OperatorView, Steering
 use crate::model::position::Position;
 use crate::model::snapshot::Snapshot;
 
-use super::action::{Action, Range};
-use super::beginning::Beginning;
-use super::gates::{AGREE, JOIN, wait};
-use super::memo::{Memo, Recovery};
-use super::plan::{Decision, Plan, Refusal, Step};
-use super::stopped::Stopped;
+use super::view;
 
 /// How long the operator may take to finish what it was doing when it was suspended: it waits for pods to stop and for jobs.
-pub(super) const PASS: Duration = Duration::from_secs(600);
+pub const PASS: Duration = Duration::from_secs(600);
 /// How long the operator may take for a recovery of its own: it starts again after 10 minutes (`clusterBootstrapTimeout`).
 const RECOVERY: Duration = Duration::from_secs(900);
 /// The file in which the agent writes the bootstrap switch; it removes the file when all pods are Ready.
 const SWITCH: &str = "1-bootstrap.cnf";
 
-/// Spec and status of the `MariaDB` object that owns the StatefulSet. `None`: there is none, or it could not be read.
-pub(super) fn view(seen: &Snapshot) -> Option<&OperatorView> {
-    let operator = seen.objects.manager.operator().filter(|operator| operator.owns)?;
-    operator.view.known().ok()
-}
-
 /// The memo of an operation during which the operator is suspended.
-pub(super) fn steered(seen: &Snapshot, mut memo: Memo) -> Memo {
+pub fn steered(seen: &Snapshot, mut memo: Memo) -> Memo {
     let Some(view) = view(seen) else { return memo };
     let now = Steering::of(view);
     memo.steering.get_or_insert_with(|| now.clone());
@@ -49,18 +44,23 @@ pub(super) fn steered(seen: &Snapshot, mut memo: Memo) -> Memo {
     memo
 }
 
+/// Whether an operator owns the StatefulSet, and its object was read.
+pub fn is_readable(seen: &Snapshot) -> bool {
+    view(seen).is_some()
+}
+
 /// Whether an operator owns the StatefulSet, and its object cannot be read now.
-pub(super) fn is_unread(seen: &Snapshot) -> bool {
+pub fn is_unread(seen: &Snapshot) -> bool {
     seen.objects.stateful_set.owner.as_ref().is_some_and(|owner| owner.operator().is_some()) && view(seen).is_none()
 }
 
 /// The wait until the object can be read: before that no step is taken, and none counts as complete.
-pub(super) fn unread() -> Decision {
+pub fn unread() -> Decision {
     wait("the MariaDB object of the cluster cannot be read", AGREE)
 }
 
 /// The refusal if another client changed the settings of the operator, or the wait if they cannot be read.
-pub(super) fn changed_outside(seen: &Snapshot, memo: &Memo) -> Option<Decision> {
+pub fn changed_outside(seen: &Snapshot, memo: &Memo) -> Option<Decision> {
     memo.steering.as_ref()?;
     let Some(view) = view(seen) else {
         return Some(unread());
@@ -77,7 +77,7 @@ pub(super) fn changed_outside(seen: &Snapshot, memo: &Memo) -> Option<Decision> 
 }
 
 /// The decision, with the suspension of the operator as the first step. Other steps wait until it is confirmed.
-pub(super) fn out_of_the_way(seen: &Snapshot, memo: &Memo, decision: Decision) -> Decision {
+pub fn out_of_the_way(seen: &Snapshot, memo: &Memo, decision: Decision) -> Decision {
     let Decision::Go(mut plan) = decision else { return decision };
     let steers = plan.steps.first().is_some_and(|step| step.act.steering().is_some());
     if memo.steering.is_none() || steers {
@@ -94,7 +94,7 @@ pub(super) fn out_of_the_way(seen: &Snapshot, memo: &Memo, decision: Decision) -
 }
 
 /// Suspends the operator.
-pub(super) fn suspend(view: &OperatorView) -> Step {
+pub fn suspend(view: &OperatorView) -> Step {
     let from = Steering::of(view);
     let to = Steering { suspended: true, ..from.clone() };
     let undo = Some(Action::Steer { from: to.clone(), to: from.clone() });
@@ -106,7 +106,7 @@ pub(super) fn suspend(view: &OperatorView) -> Step {
 ///
 /// # Errors
 /// It has not, in words that follow "waiting: ". The operator sets the condition Ready when it has finished.
-pub(super) fn stands_still(view: &OperatorView) -> Result<(), String> {
+pub fn stands_still(view: &OperatorView) -> Result<(), String> {
     if view.status.is_suspended() {
         return Ok(());
     }
@@ -115,7 +115,7 @@ pub(super) fn stands_still(view: &OperatorView) -> Result<(), String> {
 }
 
 /// How a recovery begins on a cluster of the operator. `None`: as on any other.
-pub(super) fn recovery(seen: &Snapshot, stopped: Option<&Stopped>) -> Option<Beginning<()>> {
+pub fn recovery(seen: &Snapshot, stopped: Option<&Stopped>) -> Option<Beginning<()>> {
     let view = view(seen)?;
     let replicas = seen.objects.stateful_set.replicas;
     let name = &seen.target.name;
@@ -227,7 +227,7 @@ fn doing(view: &OperatorView) -> String {
 
 /// Whether the operator considers the cluster lost. Then it scales even a whole one to 0 as soon as it is resumed, unless a forced
 /// bootstrap keeps it from reading positions: it finds every pod Synced and restarts none (25.10.4, seen).
-pub(super) fn is_lost_to(view: &OperatorView) -> bool {
+pub fn is_lost_to(view: &OperatorView) -> bool {
     view.spec.mode == ClusterMode::Galera && view.status.denies("GaleraReady")
 }
 
@@ -237,7 +237,7 @@ fn last(before: &Steering) -> Steering {
 }
 
 /// The decision, with the steps that resume the operator as before at the end.
-pub(super) fn given_back(seen: &Snapshot, memo: &Memo, decision: Decision) -> Decision {
+pub fn given_back(seen: &Snapshot, memo: &Memo, decision: Decision) -> Decision {
     let Some(before) = &memo.steering else { return decision };
     let Some(view) = view(seen) else { return unread() };
     match decision {
@@ -258,7 +258,7 @@ pub(super) fn given_back(seen: &Snapshot, memo: &Memo, decision: Decision) -> De
 }
 
 /// Every step from a suspended operator to one with the settings `last`, as a forecast.
-pub(super) fn giving_back(seen: &Snapshot, view: &OperatorView, last: Steering, range: Range) -> Vec<Step> {
+pub fn giving_back(seen: &Snapshot, view: &OperatorView, last: Steering, range: Range) -> Vec<Step> {
     if last.suspended {
         return Vec::new();
     }
@@ -270,7 +270,7 @@ pub(super) fn giving_back(seen: &Snapshot, view: &OperatorView, last: Steering, 
 }
 
 /// Those of them that remain on a whole cluster.
-pub(super) fn next(seen: &Snapshot, view: &OperatorView, last: Steering, range: Range) -> Vec<Step> {
+pub fn next(seen: &Snapshot, view: &OperatorView, last: Steering, range: Range) -> Vec<Step> {
     let now = Steering::of(view);
     if now == last {
         flagged(seen, range).filter(|_| !last.suspended).into_iter().collect()
@@ -282,7 +282,7 @@ pub(super) fn next(seen: &Snapshot, view: &OperatorView, last: Steering, range: 
 }
 
 /// What the operator has not finished yet, in words that follow "waiting: ".
-pub(super) fn left(seen: &Snapshot, view: &OperatorView, last: &Steering) -> Option<String> {
+pub fn left(seen: &Snapshot, view: &OperatorView, last: &Steering) -> Option<String> {
     if view.spec.suspended {
         return None;
     }
@@ -339,12 +339,31 @@ fn unflag(seen: &Snapshot, ordinal: Ordinal, datadir: String) -> Step {
 }
 
 /// A pod whose configuration would bootstrap a cluster at its next start.
-pub(super) fn switch_left(seen: &Snapshot) -> Option<String> {
+pub fn switch_left(seen: &Snapshot) -> Option<String> {
     let has = |ordinal: &Ordinal| {
         let files = seen.members.get(ordinal).and_then(|member| member.files.known().ok());
         files.is_some_and(|disk| disk.bootstrap_switches.iter().any(|switch| switch.ends_with(SWITCH)))
     };
     seen.members.keys().find(|ordinal| has(ordinal)).map(|ordinal| seen.pod_name(*ordinal))
+}
+
+/// The settings of the operator are restored last, because it acts at once.
+pub fn reverted(seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Vec<Step> {
+    let mut changes = begun.iter().filter_map(|step| step.act.steering());
+    let (Some(view), Some((before, _))) = (view(seen), changes.clone().next()) else { return Vec::new() };
+    let now = Steering::of(view);
+    // Another client has changed them, or the change was never made.
+    if now == *before || !changes.any(|(_, to)| *to == now) {
+        return Vec::new();
+    }
+    let whole = memo
+        .bootstrap_node
+        .is_some_and(|bootstrap_node| together(seen, &memo.range.ordinals().collect(), bootstrap_node.state_uuid).is_ok());
+    if whole {
+        return next(seen, view, before.clone(), memo.range);
+    }
+    let act = Action::Steer { from: now, to: before.clone() };
+    vec![Step::new("give back to mariadb-operator", "restore the settings of mariadb-operator", act)]
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! Image and partition, and the object that has them: the StatefulSet, or the `MariaDB` object from which mariadb-operator creates it.
 
+use crate::decide::operation::action::Rollout;
+use crate::decide::operation::plan::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::decide::verdict::before;
 use crate::model::kubernetes::{Pod, UpdateStrategy};
 use crate::model::operator::OperatorView;
 use crate::model::snapshot::Snapshot;
 
-use super::super::action::Rollout;
-use super::super::operator::view;
-use super::super::plan::Refusal;
+use super::{owner, view};
 
 /// The only update strategy of the operator that respects a partition (25.10.4, seen).
 const HELD: &str = "RollingUpdate";
@@ -119,4 +120,36 @@ fn not_steered(seen: &Snapshot, view: &OperatorView) -> Option<Refusal> {
         return refuse(format!("a MaxScale moves the primary of {name}: that is not supported"));
     }
     None
+}
+
+/// Whether pods return with another revision. If pods are replaced by hand or by an operator, the StatefulSet keeps its old revision in
+/// `status.currentRevision`: then only the pods themselves show it.
+pub fn rolling_out(seen: &Snapshot) -> bool {
+    let set = &seen.objects.stateful_set;
+    if set.update_strategy == UpdateStrategy::OnDelete {
+        let pods = seen.members.values().filter_map(|member| member.pod.as_ref());
+        return pods.filter_map(|pod| pod.revision.as_ref()).any(|revision| *revision != set.update_revision);
+    }
+    set.current_revision != set.update_revision
+}
+
+/// What is known of backups: after an upgrade to a newer series, only a backup restores the old state.
+pub fn backed_up(seen: &Snapshot) -> String {
+    let name = &seen.target.name;
+    let Some(operator) = owner(seen) else {
+        return format!("It is unknown whether {name} has a backup: make one, and test that it can be restored.");
+    };
+    match operator.backups.known() {
+        Err(why) => format!("The backups of {name} could not be read: {why}"),
+        Ok(backups) => {
+            let last = backups.iter().filter_map(|backup| Some((backup.last_success()?, backup))).max_by_key(|(at, _)| *at);
+            match last {
+                Some((at, backup)) => {
+                    let (kind, ago) = (backup.kind.name(), before(seen.taken, at));
+                    format!("The newest backup of {name} that is known to have succeeded is {kind} {}, {ago} ago.", backup.name)
+                }
+                None => format!("No backup of {name} is known to have succeeded."),
+            }
+        }
+    }
 }

@@ -19,21 +19,20 @@ use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::does_not_start;
 use crate::decide::operation::gates::{AGREE, JOIN, LEAVE, leaving, observed, unobserved_change, wait};
 use crate::decide::operation::learned::Learned;
+use crate::decide::operation::manager::{self, steering};
 use crate::decide::operation::memo::Memo;
-use crate::decide::operation::operator;
 use crate::decide::operation::plan::{Begun, Decision, Plan, Refusal, Step};
 use crate::decide::operation::preflight::going;
 use crate::decide::operation::procedure::{Completion, Procedure};
+use crate::decide::operation::scale::ScaleRequest;
 use crate::decide::operation::scale::completion;
+use crate::decide::operation::scale::steps::{members, names};
 use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::operations as rules;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorView;
 use crate::model::snapshot::Snapshot;
-
-use super::memo::ScaleRequest;
-use super::steps::{members, names};
 
 pub use way::{busy as under_way, denied, no_template};
 
@@ -108,7 +107,7 @@ impl Procedure for Operated {
     /// The user has also corrected what failed.
     fn adopts(&mut self, seen: &Snapshot, _begun: &[Begun]) -> bool {
         self.failed = None;
-        if let Some(view) = operator::view(seen).filter(|view| !self.told.contains(&view.spec.replicas)) {
+        if let Some(view) = manager::view(seen).filter(|view| !self.told.contains(&view.spec.replicas)) {
             self.told = vec![view.spec.replicas];
         }
         false
@@ -118,7 +117,7 @@ impl Procedure for Operated {
 /// `None`: no operator manages the cluster.
 pub fn begin(asked: &ScaleRequest, seen: &Snapshot) -> Result<Option<Beginning<Operated>>, Why> {
     let now = Range::of(&seen.objects.stateful_set);
-    operator::view(seen).map(|view| scaled(seen, view, asked.replicas, now)).transpose()
+    manager::view(seen).map(|view| scaled(seen, view, asked.replicas, now)).transpose()
 }
 
 fn scaled(seen: &Snapshot, view: &OperatorView, replicas: u32, now: Range) -> Result<Beginning<Operated>, Why> {
@@ -185,7 +184,7 @@ fn whole(seen: &Snapshot) -> Result<(), String> {
 }
 
 fn decide(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Result<Decision, Why> {
-    let Some(view) = operator::view(seen) else { return Ok(operator::unread()) };
+    let Some(view) = manager::view(seen) else { return Ok(steering::unread()) };
     if !operated.told.contains(&view.spec.replicas) {
         return Ok(Decision::Refuse(told_otherwise(view, operated)));
     }

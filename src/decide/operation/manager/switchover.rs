@@ -7,16 +7,18 @@ use std::time::Duration;
 
 use crate::decide::operation::action::Action;
 use crate::decide::operation::gates::{AGREE, wait};
-use crate::decide::operation::operated_primary::waits_again;
-use crate::decide::operation::operator::{unread, view};
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
-use crate::decide::operation::scale::{denied, under_way};
+use crate::decide::operation::switchover::refusals::elsewhere;
+use crate::decide::operation::switchover::{Switchover, formation};
 use crate::decide::rules::primary::OPERATOR_STAYS;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, OperatorView};
 use crate::model::snapshot::Snapshot;
 
-use super::{Switchover, elsewhere};
+use super::primary::waits_again;
+use super::scale::{denied, under_way};
+use super::steering::unread;
+use super::view;
 
 /// How long the operator may take: its own wait for a replica is 10 s, and it makes two attempts then.
 const TAKES: Duration = Duration::from_secs(30);
@@ -111,11 +113,17 @@ pub fn called_off(seen: &Snapshot, switchover: &Switchover) -> Option<Step> {
 }
 
 fn notes(seen: &Snapshot, view: &OperatorView, switchover: &Switchover) -> Vec<String> {
-    let primary = super::formation(seen, switchover.from, true).ok();
+    let primary = formation(seen, switchover.from, true).ok();
     let moving = primary.and_then(|formation| formation.moving_note(seen, &[switchover.from]));
     let auto = format!(
         "If MariaDB {} comes from Git, change primary.podIndex there as well: the next sync would move the primary back.",
         view.name
     );
     moving.into_iter().chain([auto]).collect()
+}
+
+/// Whether the `MariaDB` object names this primary.
+#[must_use]
+pub fn is_requested(seen: &Snapshot, primary: Ordinal) -> bool {
+    view(seen).is_some_and(|view| view.spec.primary_index == Some(primary))
 }
