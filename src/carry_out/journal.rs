@@ -161,6 +161,13 @@ impl<'a> Held<'a> {
         self.write(|journal| journal.end(outcome, &who, now)).await
     }
 
+    /// Ends an operation that yields, when there is nothing to resume. If this write fails, the next operation takes its place.
+    pub async fn drop_if_yielding(&mut self) {
+        if self.journal.current.as_ref().is_some_and(|operation| operation.goal.yields()) {
+            self.end(Outcome::Aborted).await.ok();
+        }
+    }
+
     /// The current operation, or the one that this program has just ended.
     #[must_use]
     pub fn operation(&self) -> Option<&Operation> {

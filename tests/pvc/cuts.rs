@@ -143,3 +143,14 @@ async fn a_running_expansion_does_not_delay_another_operation() {
     assert_eq!((exit, &json["code"]), (5, &json!("MDB762")), "{json:#}");
     assert_eq!(world.lock().cluster("db").volumes.size(1), (1, 1));
 }
+
+#[tokio::test]
+async fn a_resumed_prune_ends_if_an_autoscaler_has_appeared() {
+    let world = half_pruned().await;
+    world.lock().horizontal =
+        vec![json!({ "metadata": { "name": "load" }, "spec": { "scaleTargetRef": { "kind": "StatefulSet", "name": "db" } } })];
+    assert!(played(&world, RESUME, 5).await.stdout.contains("MDB704"));
+    assert_eq!(deleted(&world), ["data-db-3"]);
+    assert_nothing_is_left(&world);
+    assert!(world.lock().config_maps.kept("kubectl-mariadb.db", "history").is_null(), "older versions can read the journal");
+}

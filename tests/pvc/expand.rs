@@ -99,7 +99,8 @@ async fn a_broken_one_stops_the_rest() {
     refused(&world, EXPAND, "MDB761").await;
     world.lock().cluster("db").volumes.infeasible = None;
     let (exit, json) = document(&world, EXPAND).await;
-    assert_eq!((exit, results(&json)), (0, vec![("data-db-1", "expanded"), ("data-db-2", "expanded")]), "{json:#}");
+    assert_eq!((exit, results(&json)), (0, vec![("data-db-2", "expanded")]), "{json:#}");
+    assert_eq!(sizes(&world)[..3], [(3, 3); 3]);
 }
 
 #[tokio::test]
@@ -109,7 +110,11 @@ async fn an_expansion_that_does_not_finish_is_reported_with_its_state() {
     let run = played(&world, &[EXPAND, &["--timeout", "1s"]].concat(), 6).await;
     assert!(run.stdout.contains("the capacity of data-db-0 is 1Gi") && run.stdout.contains("MDB763"), "{}", run.stdout);
     assert!(run.stdout.contains("describe pvc data-db-0"), "{}", run.stdout);
-    assert_eq!(sizes(&world), [(3, 1), (1, 1), (1, 1), (1, 1)]);
+    played(&world, &[EXPAND, &["--timeout", "1s"]].concat(), 6).await;
+    assert_eq!(sizes(&world), [(3, 1), (1, 1), (1, 1), (1, 1)], "a second run waits for the same PVC");
+    world.lock().cluster("db").volumes.stuck = None;
+    let run = played(&world, &["operation", "resume", "db", "-y"], 0).await;
+    assert!(run.stdout.contains("3 volumes of db have 3Gi now"), "{}", run.stdout);
 }
 
 #[tokio::test]

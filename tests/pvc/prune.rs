@@ -299,3 +299,19 @@ async fn what_every_server_has_logged_goes_and_what_a_former_primary_wrote_alone
     assert_eq!(deleted(&world), ["data-db-3", "data-db-4", "data-db-5"]);
     assert_nothing_is_left(&world);
 }
+
+#[tokio::test]
+async fn a_volume_that_is_ahead_stays_when_the_members_pass_its_seqno() {
+    let world = scaled_in();
+    world.lock().cluster("db").member(4).grastate =
+        Some("uuid: 2ec812f1-e4f6-11f1-ad8a-000000000001\nseqno: 50\nsafe_to_bootstrap: 0\n");
+    let own = world.clone();
+    let server = Server::start(move |request| {
+        if request.method == "DELETE" && request.path.contains("/jobs/") {
+            own.lock().cluster("db").as_galera().write(0, 100);
+        }
+        own.answer(request)
+    })
+    .await;
+    assert_eq!((run_quickly(&server, PRUNE).await.exit, deleted(&world)), (0, vec!["data-db-3".to_owned()]));
+}

@@ -19,7 +19,6 @@ use crate::cli::pvc::{Expand, Prune};
 use crate::cli::write::{DryRun, Write};
 use crate::commands::cluster::{member, no_member};
 use crate::decide::operation::intent::Intent;
-use crate::decide::operation::journal::Outcome;
 use crate::decide::operation::memo::Choice;
 use crate::decide::operation::plan::Loss;
 use crate::decide::operation::prospect::Prospect;
@@ -213,11 +212,9 @@ pub async fn begin(
                 Prospect::Wait { why, limit, .. } if dry_run => return Ok(Err(told.would_wait(&why, limit))),
                 Prospect::Wait { why, limit, .. } => return Ok(Err(told.waited(&why, limit))),
                 Prospect::Nothing(why) => return Ok(Err(told.nothing(why))),
-                Prospect::Reached(task) => {
-                    // An earlier run was interrupted after its last step. If this write fails, the next operation takes its place.
-                    if !dry_run && held.journal.current.as_ref().is_some_and(|old| old.goal.yields() && old.goal == intent.goal())
-                    {
-                        held.end(Outcome::Replaced).await.ok();
+                Prospect::Reached { task, ends_current } => {
+                    if ends_current && !dry_run {
+                        held.drop_if_yielding().await;
                     }
                     return Ok(Err(told.about(&task).reached()));
                 }

@@ -15,7 +15,7 @@ use crate::cli::Request;
 use crate::cli::write::Write;
 use crate::commands::backup::save_errant;
 use crate::commands::cluster::changed_target;
-use crate::decide::operation::journal::{Holder, Outcome};
+use crate::decide::operation::journal::Holder;
 use crate::decide::operation::plan::Plan;
 use crate::decide::operation::task::Task;
 use crate::failure::{Exit, Failure, Kind};
@@ -157,10 +157,10 @@ pub async fn carry_out(
             // The files were read, and decide how it continues: this plan is confirmed as well.
             OperationEnd::Changed(plan) if held.operation().is_some_and(|operation| operation.goal.reads_first()) => {
                 let told = &told.as_in(held);
-                if let Some(answer) = confirm(desk, told, &plan).await? {
-                    if told.goal.yields() {
-                        held.end(Outcome::Refused).await.ok();
-                        return Ok(answer);
+                if let Some(answer) = confirm(desk, told, &plan).await.transpose() {
+                    held.drop_if_yielding().await;
+                    if answer.is_err() || told.goal.yields() {
+                        return answer;
                     }
                     let begun = held.journal.current.iter().flat_map(|operation| &operation.begun).map(|step| step.id.clone());
                     return Ok(told.left_open(&begun.collect::<Vec<_>>()));
@@ -179,9 +179,8 @@ pub async fn carry_out(
             end => break end,
         }
     };
-    if told.goal.yields() && held.journal.current.is_some() && matches!(end, OperationEnd::Refused(_)) {
-        // `operation resume` would be refused again. If this write fails, the next operation takes its place.
-        held.end(Outcome::Aborted).await.ok();
+    if matches!(end, OperationEnd::Refused(_)) {
+        held.drop_if_yielding().await;
     }
     let Some(operation) = held.operation() else { return Ok(OperationMessages::nothing_to_resume(told.target)) };
     if let (OperationEnd::Done { seen, remarks }, Task::Switchover(switchover)) = (&mut end, &operation.task)

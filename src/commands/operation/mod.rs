@@ -7,6 +7,7 @@ mod restore;
 
 use crate::api::Api;
 use crate::api::connect::connect;
+use crate::api::custody::custody;
 use crate::api::objects::get_stateful_set;
 use crate::carry_out::journal::{Held, Unwritten, all};
 use crate::carry_out::operation::check_for;
@@ -18,8 +19,9 @@ use crate::commands::cluster::changed_target;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::journal::{Holder, Operation};
-use crate::decide::operation::resumption::held_by;
+use crate::decide::operation::resumption::{held_by, unfinished};
 use crate::decide::operation::upgrade::UpgradeRequest;
+use crate::decide::volumes::prune::autoscaled;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::output::Printer;
@@ -76,20 +78,27 @@ async fn resume(
     if matches!(current.goal, Goal::Restore | Goal::Replace) && !request.has_timeout {
         desk.deadline = None;
     }
-    if current.holder.is_some() {
-        desk.printer.brief(|out| told.watches(current.holder.as_ref(), pace.silence, out));
-        let still = until_interrupted(desk.process.signals, stands_still(&mut held, pace)).await.map_err(untouched)?;
-        if !still {
-            let holder = held.journal.current.as_ref().and_then(|operation| operation.holder.as_ref());
-            return Ok(told.refused(&held_by(target, holder), true));
-        }
+    if let Some(answer) = still_held(desk, &told, &mut held).await? {
+        return Ok(answer);
     }
     let Some(mut operation) = held.journal.current.clone() else { return Ok(OperationMessages::nothing_to_resume(target)) };
+    if (operation.started, operation.goal.yields()) != (current.started, current.goal.yields()) {
+        return Ok(told.refused(&unfinished(target, &operation), true));
+    }
     let checking = check_for(operation.goal, api, target, desk.depth, operation.memo.bootstrap_node.map(|node| node.ordinal));
     let seen = until_interrupted(desk.process.signals, Box::pin(checking)).await.map_err(untouched)?;
-    let plan = match operation.resume(&seen, abort).map_err(unseen)? {
+    let mut remaining = operation.resume(&seen, abort).map_err(unseen)?;
+    if operation.goal == Goal::Prune && !operation.aborting {
+        remaining = autoscaled(&target.name, &custody(api, &target.namespace, &set).await).map_or(remaining, Err);
+    }
+    let plan = match remaining {
         Ok(plan) => plan,
-        Err(refusal) => return Ok(told.refused(&refusal, true)),
+        Err(refusal) => {
+            if desk.write.dry_run == DryRun::None {
+                held.drop_if_yielding().await;
+            }
+            return Ok(told.refused(&refusal, held.journal.current.is_some()));
+        }
     };
     let told = told.about(&operation.task);
     if desk.write.dry_run != DryRun::None {
@@ -107,6 +116,19 @@ async fn resume(
         return told.not_taken(why);
     }
     Box::pin(carry_out(desk, api, &told, &set, &mut held)).await
+}
+
+/// The refusal if another client still carries the operation out.
+async fn still_held(
+    desk: &mut Desk<'_>,
+    told: &OperationMessages<'_>,
+    held: &mut Held<'_>,
+) -> Result<Option<OperationOutput>, Failure> {
+    let holder = |held: &Held<'_>| held.journal.current.as_ref()?.holder.clone();
+    let (Some(before), pace) = (holder(held), desk.process.pace) else { return Ok(None) };
+    desk.printer.brief(|out| told.watches(Some(&before), pace.silence, out));
+    let is_still = until_interrupted(desk.process.signals, stands_still(held, pace)).await.map_err(untouched)?;
+    Ok((!is_still).then(|| told.refused(&held_by(told.target, holder(held).as_ref()), true)))
 }
 
 /// The heartbeat continues from its last value.

@@ -76,7 +76,7 @@ impl Expanding {
         let is_requested = now.parse::<Quantity>().is_ok_and(|now| now.bytes == self.size.bytes);
         let is_as_before = self.requests.get(&item.ordinal).is_some_and(|before| before == now);
         Ok(match claim.cannot_grow() {
-            _ if item.did == Did::WouldExpand && (is_requested || is_as_before) => (item.did, item.because.clone()),
+            _ if item.did == Did::WouldExpand && is_as_before => (item.did, item.because.clone()),
             _ if !is_requested => (Did::Failed, format!("another client has changed its request to {now}")),
             Some(status) => (Did::Failed, format!("the storage cannot expand it: {status}")),
             None => self.growth(seen, claim, item.ordinal),
@@ -150,7 +150,7 @@ impl Procedure for Expanding {
             if item.did == Did::Growing {
                 return Ok(wait(&item.because, GROWS));
             }
-            let say = format!("expand PVC {} to {}, and wait until its file system has that size", item.name, self.size);
+            let say = format!("expand PVC {} from {from} to {}, and wait for its file system", item.name, self.size);
             let act = Action::ExpandClaim { name: item.name.clone(), uid: item.uid.clone(), from, to: self.size.to_string() };
             steps.push(Step::new(format!("expand {}", item.name), say, act).without_return());
         }

@@ -114,7 +114,9 @@ impl Intent {
             (Self::Failover(_), Task::Switchover(old)) => old.is_urgent(),
             _ => false,
         };
-        unfinished.goal.yields() || (supersedes && unfinished.holder.is_none() && !unfinished.aborting)
+        // A scheduled prune does not end an expansion that is running.
+        let goes_first = !self.goal().yields() || self.goal() == unfinished.goal || unfinished.holder.is_none();
+        (unfinished.goal.yields() && goes_first) || (supersedes && unfinished.holder.is_none() && !unfinished.aborting)
     }
 
     /// Decides on the first check whether the operation begins, and returns what it keeps in the journal.

@@ -251,27 +251,23 @@ impl Journal {
         }
     }
 
-    /// The newest finished operation that did not yield to others.
-    fn last_lock(&self) -> Option<&Past> {
-        self.history.iter().find(|past| !past.goal.yields())
-    }
-
     /// Whether only operations that yield have run since it was `earlier`.
     #[must_use]
     pub fn has_yielded_since(&self, earlier: &Self) -> bool {
-        self.current.as_ref().is_none_or(|operation| operation.goal.yields()) && self.last_lock() == earlier.last_lock()
+        self.current.as_ref().is_none_or(|operation| operation.goal.yields()) && self.history == earlier.history
     }
 
     /// Whether the newest operation was an upgrade that ended at a partition, and the rollout is still held there.
     #[must_use]
     pub fn rests(&self, set: &StatefulSet) -> bool {
         let held = matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if partition > 0);
-        let last = self.last_lock().filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
+        let last = self.history.first().filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
         held && set.current_revision != set.update_revision && last.is_some() && self.current.is_none()
     }
 
     /// Ends the current operation as it is (`--give-up`).
     pub fn give_up(&mut self, by: &str, at: Timestamp) {
+        self.current.take_if(|operation| operation.goal.yields());
         if self.current.is_some() {
             self.stopped = self.valid_stop().cloned();
             self.end(Outcome::Aborted, by, at);
@@ -286,9 +282,10 @@ impl Journal {
         self.stopped.as_ref().filter(|_| !is_outdated)
     }
 
-    /// Ends the current operation and puts it into the history.
+    /// Ends the current operation and puts it into the history. One that yields is left out: a scheduled `pvc prune` would displace the
+    /// record of an upgrade that rests at a partition, and versions without its goal could not read the journal any more.
     pub fn end(&mut self, outcome: Outcome, by: &str, at: Timestamp) {
-        let Some(operation) = self.current.take() else { return };
+        let Some(operation) = self.current.take().filter(|operation| !operation.goal.yields()) else { return };
         let steps = u32::try_from(operation.begun.len()).unwrap_or(u32::MAX);
         let held = operation.upgrade().filter(|upgrade| upgrade.to.partition > 0);
         let no_rolling_update = held.is_some() && operation.memo.written.no_rolling_update;
@@ -296,11 +293,7 @@ impl Journal {
         let (goal, by, started) = (operation.goal, by.to_owned(), operation.started);
         let past = Past { goal, by, started, ended: at, outcome, steps, strategy, given_up: false, no_rolling_update };
         self.history.insert(0, past);
-        if self.history.len() > KEPT {
-            // A scheduled `pvc prune` must not displace the record of an upgrade that rests at a partition.
-            let minor = self.history.iter().rposition(|past| past.goal.yields()).filter(|index| *index > 0);
-            self.history.remove(minor.unwrap_or(KEPT));
-        }
+        self.history.truncate(KEPT);
     }
 }
 

@@ -6,16 +6,17 @@
 //!
 //! # How to add an operation
 //!
-//! 1. A variant of [`goal::Goal`], with its verb and its effect.
-//! 2. A module beside `restart` with a function `begin` and a type that implements [`procedure::Procedure`]. `begin` runs on the first
-//!    check, before the user is asked: it refuses, or returns what the cluster will not show later. The decider runs before every step, on
-//!    any state that a killed command can leave. It must not act on a range that is not in `memo.ranges`: another client wrote that
-//!    ([`gates::changed_outside`]).
-//! 3. A variant of [`intent::Intent`] for what the user requests, and one of [`task::Task`] for what the journal keeps.
-//! 4. Steps consist of the existing [`action::Action`]s: each is one change that is either made or not, or a read by helper pods. A new kind
-//!    of change is a variant there, with its [`action::Nature`], and an arm in `carry_out::act`. A step has the same `id` in every forecast.
-//!    The irreversible one is marked by [`plan::Step::without_return`].
-//! 5. A command in `cli::operation` and `commands::operation`, and its cut points in `tests/operations`.
+//! Write a module beside [`expand`], with a function `begin` and a type that implements [`procedure::Procedure`]. `begin` runs on the first
+//! check, before the user is asked: it refuses, or returns what the cluster will not show later. The decider runs before every step, on any
+//! state that a killed command can leave. It must not act on a range that another client wrote ([`gates::changed_outside`]), and asks
+//! [`manager`] what mariadb-operator does differently.
+//!
+//! Register it in six files: this one, [`goal`], [`intent`] (what the user requests), [`task`] (what the journal keeps), `cli::operation`
+//! and `commands::operation::begin`. Its examples belong in `cli::manual`, and its cut points in `tests/operations`.
+//!
+//! Steps consist of [`action::Action`]s: each is one change that is either made or not, or a read by helper pods. A new kind of change is a
+//! variant there, with its [`action::Nature`], and an arm in `carry_out::act`. A step has the same `id` in every forecast. The irreversible
+//! one is marked by [`plan::Step::without_return`].
 //!
 //! [`bootstrapping`] leads from a stopped cluster with a bootstrap node to the whole cluster, and [`undo`] reverts changes of the range and of
 //! `whenScaled`, the last one first.

@@ -10,6 +10,7 @@ use super::action::{Action, Checks, PrimaryMove};
 use super::decide;
 use super::formation::server;
 use super::gates::is_joining;
+use super::goal::Goal;
 use super::journal::Operation;
 use super::plan::{Decision, Plan, Step};
 use super::primary_move::AWAITED;
@@ -52,11 +53,16 @@ impl Operation {
     }
 
     /// The checks that prove a state of the whole cluster. For 6.3 s after a network partition begins, servers on both sides report that
-    /// all is well (safety G1). A single server cannot be partitioned.
+    /// all is well (safety G1). A single server cannot be partitioned, but it must keep running before other copies
+    /// are deleted (safety D5).
     #[must_use]
     pub fn checks_of_cluster(&self, seen: &Snapshot, joined: bool) -> Checks {
         let responding = seen.members.values().filter(|member| member.server.known().is_ok()).count();
-        if joined || responding < 2 || self.task.is_proven() || self.goal.is_proven_by_positions(seen) {
+        if joined
+            || (responding < 2 && self.goal != Goal::Prune)
+            || self.task.is_proven()
+            || self.goal.is_proven_by_positions(seen)
+        {
             Checks::Two
         } else {
             Checks::Apart
@@ -73,7 +79,7 @@ impl Operation {
     /// How long [`Self::confirmed`] may fail. `None`: until the time limit of the command.
     #[must_use]
     pub fn confirmation_limit(&self) -> Option<Duration> {
-        self.task.primary_move().map(|_| AWAITED)
+        (self.task.primary_move().is_some() || self.goal.yields()).then_some(AWAITED)
     }
 
     /// Whether it continues without the files that could not be read in this many attempts.

@@ -24,7 +24,11 @@ pub enum Prospect {
     /// There is nothing to do, and why.
     Nothing(String),
     /// Its goal is reached already.
-    Reached(Task),
+    Reached {
+        task: Task,
+        /// So is that of the unfinished operation: an earlier run was interrupted after its last step.
+        ends_current: bool,
+    },
     /// The cluster is expected to recover by itself: what is waited for, and the time limit.
     Wait {
         why: String,
@@ -57,7 +61,14 @@ impl Prospect {
         };
         journal.remind(&mut memo, &mut task);
         Ok(match decide(goal, &task, &seen, &memo)? {
-            Decision::Done => Self::Reached(task),
+            Decision::Done => {
+                let ends_current =
+                    journal.current.clone().filter(|old| old.goal.yields() && old.goal == goal).is_some_and(|mut old| {
+                        old.notice(&seen);
+                        old.next(&seen) == Ok(Decision::Done)
+                    });
+                Self::Reached { task, ends_current }
+            }
             Decision::Refuse(refusal) => Self::Refused(refusal),
             Decision::Wait { why, .. } => Self::Refused(busy(&seen.target, &why)),
             Decision::Go(mut plan) => {

@@ -41,7 +41,7 @@ pub struct Pruning {
     items: Vec<Item>,
     /// What the helper pods have read, until it is judged.
     files: BTreeMap<Ordinal, Fact<Disk>>,
-    /// What the files were compared with. They are judged once: a volume that is ahead must not be deleted when the members have caught up.
+    /// The data of the members at the beginning: a volume that is ahead must not be deleted when they have passed its seqno.
     survivors: Option<Survivors>,
     /// A deletion has begun, so two checks some seconds apart have shown healthy members.
     deleting: bool,
@@ -69,6 +69,10 @@ pub(super) fn begin(
             items.push(Item { reclaim, ..Item::new(claim, left.ordinal, did, because) });
         }
     }
+    let survivors = match survivors(seen) {
+        Err(wrong) if !items.is_empty() => return Ok(Beginning::Refuse(unfit(seen, wrong))),
+        members => members.ok(),
+    };
     let mut notes = Vec::new();
     if set.deletes_claims_when_scaled {
         let older = if items.is_empty() { "" } else { "; these are from before" };
@@ -78,7 +82,7 @@ pub(super) fn begin(
         notes.push(format!("It is unknown whether an autoscaler could use these volumes again: {why}."));
     }
     let (accepted, set, files) = (accepted.cloned(), (set.uid.clone(), set.generation), BTreeMap::new());
-    Ok(Beginning::of(seen, Pruning { accepted, set, items, files, survivors: None, deleting: false, notes, left: Vec::new() }))
+    Ok(Beginning::of(seen, Pruning { accepted, set, items, files, survivors, deleting: false, notes, left: Vec::new() }))
 }
 
 fn left_over(seen: &Snapshot) -> Result<Vec<Leftover>, Why> {
@@ -97,8 +101,8 @@ impl Pruning {
         self.items.iter().filter(move |item| item.did == did)
     }
 
-    /// The data of the members, or the refusal if the state on which the decision about `item` is based has changed.
-    fn basis(&self, seen: &Snapshot, item: &Item) -> Result<Result<Survivors, Refusal>, Why> {
+    /// The refusal if the state on which the decision about `item` is based has changed.
+    fn basis(&self, seen: &Snapshot, item: &Item) -> Result<Result<(), Refusal>, Why> {
         let (set, (uid, generation)) = (&seen.objects.stateful_set, &self.set);
         let changed = |because: String| {
             let refusal = Refusal::new(&CHANGED_MEANWHILE, format!("{} has changed since its volumes were checked", set.name));
@@ -121,26 +125,30 @@ impl Pruning {
             None => changed(format!("the PVC {} was deleted or replaced by another client", item.name)),
             // Before it is read, the helper pod of an interrupted run may still mount it.
             Some(Some(pods)) if item.did == Did::WouldDelete => changed(format!("{} is used by {pods}", item.name)),
-            Some(_) => Ok(Ok(members)),
+            Some(_) => Ok(Ok(())),
         }
     }
 
     /// Decides about the volumes that were read. `None`: not now.
     fn judge(&mut self, seen: &Snapshot) -> Option<()> {
         let first = self.with(Did::WouldRead).next().filter(|_| !self.files.is_empty())?;
-        let members = self.basis(seen, first).ok()?.ok()?;
+        self.basis(seen, first).ok()?.ok()?;
+        let members = self.survivors.as_ref()?;
         let mut all = left_over(seen).ok()?;
         for left in &mut all {
             left.files = self.files.remove(&left.ordinal).unwrap_or(Fact::Unknown(Why::NotAsked));
         }
         for item in self.items.iter_mut().filter(|item| item.did == Did::WouldRead) {
             let Some(left) = all.iter().find(|left| left.claims.iter().any(|claim| claim.uid == item.uid)) else { continue };
-            (item.did, item.because, item.loss) = match fate(left, apart(&all, &members), &members, self.accepted.as_slice()) {
+            (item.did, item.because, item.loss) = match fate(left, apart(&all, members), members, self.accepted.as_slice()) {
+                // After a resume, the volume that showed this loss may be gone.
+                Fate::Goes { loss: None, .. } if item.loss.is_some() => {
+                    (Did::WouldDelete, item.because.clone(), item.loss.take())
+                }
                 Fate::Goes { because, loss } => (Did::WouldDelete, because, loss),
                 Fate::Stays { because, loss } => (Did::Kept, because, loss),
             };
         }
-        self.survivors = Some(members);
         Some(())
     }
 
@@ -188,7 +196,7 @@ impl Pruning {
 impl Procedure for Pruning {
     fn decide(&self, seen: &Snapshot, _memo: &Memo) -> Result<Decision, Why> {
         if let Some(item) = self.with(Did::WouldRead).chain(self.with(Did::WouldDelete)).next() {
-            return Ok(self.basis(seen, item)?.map_or_else(Decision::Refuse, |_| Decision::Go(self.plan(seen))));
+            return Ok(self.basis(seen, item)?.map_or_else(Decision::Refuse, |()| Decision::Go(self.plan(seen))));
         }
         if let Some(item) = self.with(Did::Going).next() {
             return Ok(wait(format!("the PVC {} still exists", item.name), GONE));
@@ -246,7 +254,7 @@ impl Procedure for Pruning {
         self.deleting = false;
         let whole = self.items.chunk_by_mut(|a, b| a.ordinal == b.ordinal).filter(|of_pod| of_pod[0].did == Did::WouldDelete);
         for item in whole.flatten() {
-            (item.did, item.because, item.loss) = (Did::WouldRead, UNREAD.to_owned(), None);
+            item.did = Did::WouldRead;
         }
         true
     }

@@ -324,7 +324,7 @@ To let Kubernetes notice the next time, start the server with `exec` as the last
 
     OPERATION_UNFINISHED = "MDB145", Warning, "An operation of `kubectl mariadb` is unfinished",
     "An operation was started on this cluster, and has not ended. Until it does, the cluster may intentionally be scaled down or run \
-several versions, and no other operation can start.
+several versions, and no other operation can start. Only an unfinished `pvc prune` or `pvc expand` gives way to others.
 
 If it is still running, wait for it. If it was interrupted (a closed laptop, a lost connection), complete it with `kubectl mariadb \
 operation resume NAME`, or revert it with `kubectl mariadb operation abort NAME` while that is possible. `kubectl mariadb operation show \

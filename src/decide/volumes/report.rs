@@ -30,7 +30,11 @@ impl VolumeReport {
         let mut items = items.to_vec();
         for item in items.iter_mut().filter(|item| item.is_open() && !is_plan) {
             let has_failed = why.is_some() && matches!(outcome, VolumeOutcome::Failed | VolumeOutcome::TimedOut);
-            item.did = if has_failed || item.did == Did::Growing { Did::Failed } else { Did::NotReached };
+            item.did = match item.did {
+                _ if has_failed => Did::Failed,
+                Did::Growing => Did::Pending,
+                _ => Did::NotReached,
+            };
             if let Some(why) = why.take() {
                 why.clone_into(&mut item.because);
             }
@@ -84,7 +88,7 @@ pub enum Did {
     /// A helper pod would read it first, and its contents decide.
     WouldRead,
     Expanded,
-    /// Its file system grows when a pod mounts it.
+    /// Kubernetes completes it later, for example when a pod mounts it.
     Pending,
     WouldExpand,
     /// The size was requested, and is not reached yet.

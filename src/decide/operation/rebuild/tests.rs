@@ -321,7 +321,19 @@ fn lost_node() -> Snapshot {
         (Fact::Unknown(Why::NotRunning("no node".to_owned())), Fact::Unknown(Why::NotRunning("no node".to_owned())));
     let Fact::Known(claims) = &mut seen.objects.claims else { panic!("they are known") };
     (claims[2].node, claims[2].provisioner) = (Some("node-9".to_owned()), Some("local.example".to_owned()));
+    claims[2].is_local = Some(true);
     seen
+}
+
+#[test]
+fn a_volume_that_may_be_on_the_network_is_not_lost_with_its_node() {
+    for is_local in [Some(false), None] {
+        let mut seen = lost_node();
+        let Fact::Known(claims) = &mut seen.objects.claims else { panic!("they are known") };
+        claims[2].is_local = is_local;
+        let refused = begun(&RebuildRequest { new_volume: true, ..asked(2) }, &seen).err();
+        assert_eq!(refused.as_deref(), Some(crate::decide::rules::volumes::VOLUME_STAYS.code));
+    }
 }
 
 #[test]

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use bed::testing::oracle;
 use bed::testing::run::{Ended, wait_until};
+use bed::testing::writers::{Target, Writers};
 use mysql::prelude::Queryable;
 use serde_json::Value;
 
@@ -148,6 +150,31 @@ pub fn unfinished(stage: &Stage) -> Result<()> {
     ensure!(claims(stage)?.keys().all(|name| !name.ends_with("-db-2")), "it may go now");
     stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     stage.cluster.wait_healthy(SOON * 3).map(drop)
+}
+
+/// Kills the plugin when its journal contains `state`, and resumes the operation.
+fn killed_and_resumed(stage: &Stage, args: &[&str], state: &str) -> Result<Ended> {
+    kill_when(stage, args, state, || {
+        let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
+        ensure!(journal["data"]["current"].as_str().is_some_and(|current| current.contains(state)), "not yet");
+        Ok(())
+    })?;
+    plugin(stage, &["operation", "resume", "db", "-y"], 0)
+}
+
+/// The plugin is killed during a prune and during an expansion, while clients write.
+pub fn resumed(stage: &Stage) -> Result<()> {
+    let writers = Writers::start(&stage.cluster, &Target::Any, 2, &stage.folder.join("acknowledged"))?;
+    let expanded = killed_and_resumed(stage, &["pvc", "expand", "db", "--size", "2Gi", "-y"], "growing")?;
+    ensure!(expanded.stdout.contains("3 volumes of db have 2Gi now"), "{}", expanded.stdout);
+    ensure!(file_system(stage, 2)? > 1700 << 10, "the last file system has not grown");
+    scale_in(stage)?;
+    let pruned = killed_and_resumed(stage, PRUNE, "wouldDelete")?;
+    ensure!(pruned.stdout.contains("1 volume of db was deleted") && claims(stage)?.len() == 2, "{}", pruned.stdout);
+    nothing_left(stage)?;
+    stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
+    stage.cluster.wait_healthy(SOON * 3)?;
+    oracle::check(&stage.cluster, &writers.stop()?.acknowledged)
 }
 
 /// The StorageClass of these volumes does not allow expansion.

@@ -322,7 +322,7 @@ fn volume_groups(one: Version, other: Version) -> Vec<Group> {
                 ("volumes::unfinished", KEEPS, volumes::unfinished),
             ],
         ),
-        group(grows, &[("volumes::expanded", KEEPS, volumes::expanded)]),
+        group(grows, &[("volumes::expanded", KEEPS, volumes::expanded), ("volumes::resumed", SPOILS, volumes::resumed)]),
     ]
 }
 
