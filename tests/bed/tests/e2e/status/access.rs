@@ -31,7 +31,7 @@ pub fn wrong_root_password(stage: &Stage) -> Result<()> {
     let mut server = stage.cluster.connect(&stage.cluster.pod(0)?)?;
     server.query_drop("ALTER USER root@localhost IDENTIFIED BY 'changed by sql'")?;
     let refused = stage.cluster.sql(1, "SELECT 1");
-    let seen = stage.plugin.status(&stage.cluster, &[]);
+    let seen = stage.plugin.status(&stage.cluster, &["--pod-timeout=15s"]);
     // Restore the password first: the probes fail meanwhile.
     server
         .exec_drop("ALTER USER root@localhost IDENTIFIED BY ?", (&stage.cluster.secrets.root,))
