@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use kubectl_mariadb::process::Process;
 
-use crate::support::server::Server;
+use crate::support::server::{Answer, Request, Server};
 use crate::support::world::{Cluster, Engine, Pod, Shared, World};
 
 mod reduce;
@@ -78,4 +78,33 @@ async fn the_world_is_like_galera() {
 #[tokio::test]
 async fn the_world_is_like_replication() {
     keeps(include_str!("contract/replication.txt"), Cluster::replication("shop", "db", 3)).await;
+}
+
+/// The program sends both requests of a check at once.
+#[test]
+fn a_rollout_looks_the_same_whichever_request_of_a_check_arrives_first() {
+    let get = |path: &str, query| Request {
+        method: "GET".into(),
+        path: path.into(),
+        query,
+        headers: http::HeaderMap::new(),
+        body: vec![],
+    };
+    let names: Vec<String> = (0..9).map(|ordinal| format!("db-{ordinal}")).collect();
+    let selector = format!("statefulset.kubernetes.io/pod-name in ({})", names.join(","));
+    let set = get("/apis/apps/v1/namespaces/shop/statefulsets/db", vec![]);
+    let pods = get("/api/v1/namespaces/shop/pods", vec![("labelSelector".into(), selector)]);
+    let rollout = |is_set_first: fn(u32) -> bool| {
+        let world = World::with([Cluster::galera("shop", "db", 3).controlled(true)]);
+        world.lock().cluster("db").set_image("mariadb:11.8.9");
+        let read = |request| match world.answer(request) {
+            Answer::Json(object) => object,
+            _ => panic!("no object"),
+        };
+        let check = |number| if is_set_first(number) { (read(&set), read(&pods)).1 } else { (read(&pods), read(&set)).0 };
+        (0..12).map(|number| check(number)["items"].to_string()).collect::<Vec<_>>()
+    };
+    let usual = rollout(|_| true);
+    assert!(usual.windows(2).any(|pair| pair[0] != pair[1]), "no pod was replaced");
+    assert!(rollout(|number| number % 2 == 1) == usual, "the program would miss a pod that is being deleted");
 }

@@ -80,6 +80,9 @@ impl Shared {
         if let Some(refusal) = asked.refusal(&world) {
             return refusal;
         }
+        for cluster in &mut world.clusters {
+            cluster.follow_check(&asked, request);
+        }
         if let Some(answer) =
             restoring::answer(&mut world, &asked, request).or_else(|| volumes::answer(&mut world, &asked, request))
         {

@@ -1,11 +1,12 @@
-//! The StatefulSet controller and the kubelets, as far as starting and stopping pods goes: one step per read of the set, so that
-//! every state in between is seen.
+//! The StatefulSet controller and the kubelets, as far as starting and stopping pods goes: one step per check, so that every state
+//! in between is seen.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
 use super::super::server::{Answer, Request};
+use super::checks::Read;
 use super::{Asked, Cluster, Engine, ExecState, Pod, Shared, Sql, World};
 
 /// What of a set only matters when it changes.
@@ -39,6 +40,8 @@ pub struct Controller {
     pub labels: Value,
     /// The set has the object `ordinals`, which its author has left out.
     pub writes_ordinals: bool,
+    /// The request that began the current check, until the other one arrives.
+    pub(super) check: Option<Read>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -319,10 +322,6 @@ impl Shared {
             // A command may wait for the operator to move the primary.
             ("get", "mariadbs", Some(name)) => {
                 world.clusters.iter_mut().filter(|cluster| cluster.name == name).for_each(Cluster::move_primary);
-                None
-            }
-            ("get", "statefulsets", Some(name)) => {
-                world.clusters.iter_mut().filter(|cluster| cluster.name == name).for_each(Cluster::tick);
                 None
             }
             ("create", "configmaps", None) => Some(world.config_maps.create(&namespace, body())),

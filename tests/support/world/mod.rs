@@ -13,6 +13,7 @@ use super::server::{Builder, Server};
 
 mod answers;
 pub mod backups;
+mod checks;
 pub mod client;
 mod cluster;
 pub mod config_maps;
