@@ -1,6 +1,8 @@
 //! The server's side of an exec: `v4.channel.k8s.io` and `v5.channel.k8s.io`.
 
+use std::collections::VecDeque;
 use std::future::Future;
+use std::io::BufRead as _;
 use std::pin::Pin;
 
 use futures::{SinkExt as _, StreamExt as _};
@@ -45,7 +47,7 @@ pub struct Exec {
     pub argv: Vec<String>,
     pub protocol: Protocol,
     socket: WebSocketStream<TokioIo<Upgraded>>,
-    stdin: Vec<u8>,
+    stdin: VecDeque<u8>,
 }
 
 impl Exec {
@@ -75,20 +77,21 @@ impl Exec {
 
     /// What has arrived of stdin, or arrives next; `None`: its end.
     pub async fn rest(&mut self) -> Option<Vec<u8>> {
-        if self.stdin.is_empty() { self.stdin().await } else { Some(std::mem::take(&mut self.stdin)) }
+        if self.stdin.is_empty() { self.stdin().await } else { Some(std::mem::take(&mut self.stdin).into()) }
     }
 
     /// One line of stdin without its end; `None`: stdin ended before.
     pub async fn line(&mut self) -> Option<String> {
         loop {
-            if let Some(end) = self.stdin.iter().position(|byte| *byte == b'\n') {
-                let rest = self.stdin.split_off(end + 1);
-                let mut line = std::mem::replace(&mut self.stdin, rest);
-                line.truncate(end);
+            let mut line = Vec::new();
+            self.stdin.read_until(b'\n', &mut line).unwrap();
+            if line.pop_if(|last| *last == b'\n').is_some() {
                 return Some(String::from_utf8(line).unwrap());
             }
+            // Put back: the caller may drop this future while it waits.
+            self.stdin = line.into();
             let bytes = self.stdin().await?;
-            self.stdin.extend(bytes);
+            self.stdin.extend(&bytes);
         }
     }
 
@@ -189,7 +192,7 @@ pub fn upgrade(
     tokio::spawn(async move {
         let Ok(upgraded) = hyper::upgrade::on(&mut request).await else { return };
         let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
-        let mut exec = Exec { argv, protocol, socket, stdin: Vec::new() };
+        let mut exec = Exec { argv, protocol, socket, stdin: VecDeque::new() };
         for stream in [0, 1, 2, 3] {
             // As the API server does.
             exec.frame(stream, b"").await;

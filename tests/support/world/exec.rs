@@ -52,6 +52,12 @@ impl Shared {
                 return if state == ExecState::Breaks { exec.reset() } else { exec.close().await };
             }
         }
+        // Nearly every exec is one, so it comes before all searches through the script.
+        if script.last().is_some_and(|line| line == "sample") {
+            let text = sample();
+            exec.stdout(text).await;
+            return exec.exit(0).await;
+        }
         if let Some(call) = script.last().filter(|line| *line == "accounts" || line.starts_with("sync -f")) {
             self.lock().backups.sent = (call == "accounts").then(String::new);
             exec.stdout("kubectl-mariadb: done\n").await;
@@ -95,11 +101,6 @@ impl Shared {
             let rejects = self.peek().cluster(&cluster).rejects_sst_account;
             let error = "ERROR 1045 (28000): Access denied for user 'sst'@'localhost' (using password: YES)\n";
             exec.stdout(format!("{}kubectl-mariadb: done\n", if rejects { error } else { "" })).await;
-            return exec.exit(0).await;
-        }
-        if script.last().is_some_and(|line| line == "sample") {
-            let text = sample();
-            exec.stdout(text).await;
             return exec.exit(0).await;
         }
         let (mut changed, cuts) = (self.changes(), self.peek().cuts);
