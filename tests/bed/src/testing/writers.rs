@@ -25,6 +25,11 @@ const AFTER_ERROR: Duration = Duration::from_millis(200);
 /// The same where it only has to find the server that accepts writes.
 const SEARCHING: Duration = Duration::from_millis(5);
 
+/// How long the writers of [`Writers::start`] write without a pause. Trials cause their fault in this time.
+const BURST: Duration = Duration::from_secs(5);
+/// Their rest after each row from then on. Without it, the writers of one cluster keep a whole core busy.
+const REST: Duration = Duration::from_millis(50);
+
 /// Which pods the writers write to.
 #[derive(Clone, Debug)]
 pub enum Target {
@@ -149,19 +154,25 @@ struct Own {
 }
 
 impl Writers {
-    /// Starts `count` writers that write as fast as the database takes it; `log` gets a line `w<writer> <id>` per acknowledged row.
+    /// Starts `count` writers that write as fast as the database allows for five seconds, and then up to 20 rows a second each; `log`
+    /// gets a line `w<writer> <id>` per acknowledged row.
     ///
     /// # Errors
     /// The log or the tables cannot be made.
     pub fn start(cluster: &Cluster, target: &Target, count: usize, log: &Path) -> Result<Self> {
-        Self::resting(cluster, target, count, Duration::ZERO, log)
+        Self::paced(cluster, target, count, Rest { after: BURST, each: REST }, log)
     }
 
-    /// The same with a rest after each row: a replica with one thread never catches up with one that writes without a pause.
+    /// The same with this rest after each row, from the first one on. A replica with one thread never catches up with writers that do
+    /// not rest.
     ///
     /// # Errors
     /// As [`Self::start`].
     pub fn resting(cluster: &Cluster, target: &Target, count: usize, rest: Duration, log: &Path) -> Result<Self> {
+        Self::paced(cluster, target, count, Rest { after: Duration::ZERO, each: rest }, log)
+    }
+
+    fn paced(cluster: &Cluster, target: &Target, count: usize, rest: Rest, log: &Path) -> Result<Self> {
         let log = File::create(log).with_context(|| format!("{} cannot be written", log.display()))?;
         // mariadb-operator grants the account its permissions some seconds after it reports the cluster as ready.
         wait_until("the writers may write", PREPARED, || prepare(cluster, target, count))?;
@@ -232,12 +243,19 @@ struct Writer {
     stop: Arc<AtomicBool>,
     pace: Arc<Mutex<Pace>>,
     log: Arc<Mutex<File>>,
-    rest: Duration,
+    rest: Rest,
+}
+
+/// A writer rests for `each` after every row, once it has written for `after`.
+#[derive(Clone, Copy)]
+struct Rest {
+    after: Duration,
+    each: Duration,
 }
 
 impl Writer {
     fn write(self) -> Own {
-        let mut own = Own::default();
+        let (mut own, began) = (Own::default(), Instant::now());
         let mut attempt = self.number;
         let mut server: Option<Conn> = None;
         let mut next = 0_u64;
@@ -253,7 +271,9 @@ impl Writer {
                 Ok(()) => {
                     self.acknowledged(next);
                     own.ids.insert(next);
-                    thread::sleep(self.rest);
+                    if began.elapsed() >= self.rest.after {
+                        thread::sleep(self.rest.each);
+                    }
                 }
                 Err(why) => {
                     let code =
