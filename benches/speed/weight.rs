@@ -34,8 +34,9 @@ pub fn measure(report: &mut Report, runtime: &Runtime, program: &Program, place:
         report.line("peak memory of `status`, 3 pods, the bed", real, 1, " MiB", Bar::AtMost(25.0));
     }
     let size = std::fs::metadata(&program.0)?.len();
-    report.line("binary, stripped", size as f64 / MB, 2, " MB", Bar::AtMost(9.0));
-    report.line("the same as .tar.gz", compressed(program)? as f64 / MB, 2, " MB", Bar::AtMost(4.0));
+    // The limit of 6 MB is for the profile `archive`, whose size `cargo archive` prints.
+    report.line("binary, stripped", size as f64 / MB, 2, " MB", Bar::None);
+    report.line("the same as .tar.gz", compressed(program)? as f64 / MB, 2, " MB", Bar::None);
     Ok(())
 }
 

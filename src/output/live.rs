@@ -3,6 +3,8 @@
 //! It is drawn beside the normal screen of the terminal (the alternate one); the last state is printed on the normal one
 //! when it ends, so that it stays to be read and copied.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 /// To the alternate screen; no cursor, and long lines are cut instead of wrapped.
 const BEGIN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const END: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
@@ -11,6 +13,14 @@ const TOGETHER: [&str; 2] = ["\x1b[?2026h", "\x1b[?2026l"];
 
 /// Where a terminal has no size, the usual one.
 const LINES: u16 = 24;
+
+/// Whether this process shows a live screen: a panic hook cannot reach the [`Live`].
+static IS_SHOWN: AtomicBool = AtomicBool::new(false);
+
+/// As [`Live::end`], for a process that is about to exit.
+pub(super) fn end_any() -> &'static str {
+    if IS_SHOWN.load(Ordering::Relaxed) { END } else { "" }
+}
 
 /// What is on the screen now.
 #[derive(Debug, Default)]
@@ -25,6 +35,7 @@ impl Live {
         let lines = fit(text, height);
         let mut out = String::from(TOGETHER[0]);
         if !self.begun {
+            IS_SHOWN.store(true, Ordering::Relaxed);
             out.push_str(BEGIN);
         }
         if self.lines.is_empty() {
@@ -53,6 +64,7 @@ impl Live {
 
     /// What to write to get the normal screen back.
     pub fn end(&mut self) -> &'static str {
+        IS_SHOWN.store(false, Ordering::Relaxed);
         if std::mem::take(&mut self.begun) { END } else { "" }
     }
 }

@@ -7,6 +7,7 @@ pub mod can_stop;
 pub mod command_line;
 pub mod complete;
 pub mod completion;
+pub mod crash;
 pub mod errant;
 pub mod explain;
 pub mod grastate;

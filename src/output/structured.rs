@@ -11,16 +11,17 @@ pub const API_VERSION: &str = "kubectl-mariadb/v1alpha1";
 /// A value with its type.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Document<'a, T> {
+struct Document<'a> {
     api_version: &'static str,
     kind: &'static str,
+    /// Without its type: otherwise the code that writes each type would be compiled once for each format.
     #[serde(flatten)]
-    value: &'a T,
+    value: &'a dyn erased_serde::Serialize,
 }
 
 /// The text of a document, with its last line end. `None`: the format is for users.
 #[must_use]
-pub fn text<T: Serialize>(format: Format, kind: &'static str, value: &T) -> Option<String> {
+pub fn text(format: Format, kind: &'static str, value: &dyn erased_serde::Serialize) -> Option<String> {
     let document = Document { api_version: API_VERSION, kind, value };
     let text = match format {
         Format::Table | Format::Wide | Format::Name => return None,

@@ -16,6 +16,7 @@ pub struct Certificates {
 
 impl Certificates {
     /// For a server that is known by `name` (a DNS name or an address).
+    #[allow(deprecated, reason = "the plugin is built with ring, and another provider would be a second build")]
     pub fn for_name(name: &str) -> Self {
         let mut authority = CertificateParams::default();
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

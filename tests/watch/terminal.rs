@@ -3,6 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use kubectl_mariadb::output::crash::exit_on_panic;
+use kubectl_mariadb::output::live::Live;
+use kubectl_mariadb::process::Process;
+use kubectl_mariadb::process::keys::Keys;
+
 use super::galera;
 use crate::support::server::Server;
 use crate::support::terminal::{PROGRAM, Terminal};
@@ -182,4 +187,25 @@ async fn ctrl_z_gives_the_terminal_back_until_fg() {
         terminal.wait("exit code 3\r\n");
     })
     .await;
+}
+
+/// No input makes the program panic, so this test starts itself in a terminal, and there panics on a live screen.
+#[test]
+fn a_panic_gives_the_terminal_back_and_stays_readable() {
+    if std::env::var_os("PANICS").is_some() {
+        exit_on_panic();
+        let mut process = Process::real();
+        let _keys = Keys::of(process.terminal, &mut process.stdin);
+        print!("{}", Live::default().show("Healthy", None));
+        panic!("a bug");
+    }
+    let (program, test) = (std::env::current_exe().unwrap(), std::thread::current().name().unwrap().to_owned());
+    let mut terminal = shell(Path::new("/dev/null"));
+    terminal.keys(&format!("PANICS=1 {} --nocapture {test}; echo exit $?\r", program.display()));
+    terminal.until("ended", |screen| shows(screen, "exit 101"));
+    assert!(terminal.take_text().contains("Healthy"), "there was no live screen");
+    let screen = terminal.screen();
+    assert!(is_given_back(screen) && shows(screen, "a bug") && shows(screen, "operation list"), "{}", screen.contents());
+    terminal.keys("typed");
+    terminal.until("echoing keys", |screen| shows(screen, "typed"));
 }

@@ -135,8 +135,8 @@ enum Profile {
 
 fn plugin(profile: Profile, progress: &Progress) -> Result<PathBuf> {
     let (name, usual) = match profile {
-        Profile::Dev => ("dev", 230),
-        Profile::Release => ("release", 420),
+        Profile::Dev => ("dev", 330),
+        Profile::Release => ("release", 220),
     };
     progress.during("building the plugin", Some(Duration::from_secs(usual)), |_| {
         let built = build(&["build", "--profile", name, "--package=kubectl-mariadb"])?;
