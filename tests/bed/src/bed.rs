@@ -84,17 +84,6 @@ impl Bed {
         kubectl(&self.layout, args)
     }
 
-    /// A GET request to the API server, as its administrator. Trials poll with it, because every start of kubectl costs far more CPU time.
-    #[must_use]
-    pub fn get(&self, path: &str) -> Command {
-        let mut curl = self.run(&["curl", "--disable", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*"]);
-        for (option, file) in [("--cacert", "ca.crt"), ("--cert", "admin.crt"), ("--key", "admin.key")] {
-            curl.arg(option).arg(self.layout.pki().join(file));
-        }
-        curl.arg(format!("https://{}:{}{path}?pretty=false", crate::layout::API_ADDRESS, crate::layout::API_PORT));
-        curl
-    }
-
     /// `words` as a command inside the bed's network.
     #[must_use]
     pub fn run<S: AsRef<str>>(&self, words: &[S]) -> Command {

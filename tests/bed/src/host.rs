@@ -17,8 +17,7 @@ use crate::progress::Progress;
 pub type Need = (&'static str, &'static str);
 
 /// What a running bed needs.
-const NEEDS: [Need; 18] = [
-    ("curl", "curl"),
+const NEEDS: [Need; 17] = [
     ("containerd", "containerd"),
     ("runc", "runc"),
     ("/usr/lib/cni/bridge", "containernetworking-plugins"),

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io::{BufRead, BufReader};
+use std::num::NonZeroUsize;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
@@ -17,7 +18,7 @@ use super::cargo::{Built, build, cargo};
 /// What is asked for.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Every trial on real servers, not just a selection; continues an earlier run of the same program
+    /// Every trial on real servers, not just a selection; continues an earlier run with the same sources
     #[arg(long)]
     all: bool,
     /// With --all: start no further trial after this time, such as 40m
@@ -26,6 +27,9 @@ pub struct Args {
     /// With --all: run those again that have passed
     #[arg(long, requires = "all")]
     fresh: bool,
+    /// Number of clusters at once; each keeps about one core busy
+    #[arg(long, value_name = "N", default_value = "2")]
+    clusters: NonZeroUsize,
     /// Only tests whose name contains one of these, and no lints
     filter: Vec<String>,
 }
@@ -151,12 +155,12 @@ fn on_bed(bed: &Bed, options: &Options, names: &[&str], built: &Built, args: &Ar
     for name in names {
         let mut test = Command::new(built.test(name)?);
         test.env("BED", bed.layout().name()).env(BINARY, plugin).args(&args.filter);
-        if args.all && *name == "e2e" {
-            test.arg("--all");
+        if *name == "e2e" {
+            test.arg("--clusters").arg(args.clusters.to_string());
+            test.args(args.all.then_some("--all")).args(args.fresh.then_some("--fresh"));
             if let Some(limit) = args.within {
                 test.arg("--within").arg(limit.to_string());
             }
-            test.args(args.fresh.then_some("--fresh"));
         }
         if args.filter.is_empty() || lists_any(&mut test)? {
             tests.push(test);

@@ -10,6 +10,7 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 use serde_json::{Value, json};
 
+use super::poll::{self, Poller};
 use super::run::{Ended, output, run, wait_until};
 use super::shape::{Kind, NAME, Secrets, Shape, Source, WRITER};
 use crate::Bed;
@@ -25,6 +26,7 @@ pub struct Cluster {
     pub namespace: String,
     pub shape: Shape,
     pub secrets: Secrets,
+    poller: Poller,
 }
 
 /// One pod, as the API server knew it at one moment.
@@ -88,13 +90,19 @@ impl Cluster {
         let secrets =
             Secrets { root: random("root", 16)?, writer: random("writer", 16)?, replication: random("replication", 16)? };
         let namespace = random(&shape.name().replace('_', "-"), 6)?;
-        let cluster = Self { bed: bed.clone(), namespace, shape, secrets };
+        let cluster = Self { bed: bed.clone(), namespace, shape, secrets, poller: Poller::new(bed, SOON)? };
         let label = json!({LABEL: "yes"});
         let mut items =
             vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": cluster.namespace, "labels": label}})];
         items.extend(cluster.shape.objects(&cluster.secrets));
         cluster.apply(&items)?;
         Ok(cluster)
+    }
+
+    /// The same cluster after it was scaled to this size.
+    #[must_use]
+    pub fn with_members(&self, members: u32) -> Self {
+        Self { shape: Shape { members, ..self.shape.clone() }, ..self.clone() }
     }
 
     /// Waits until a new cluster is healthy; makes the primary of a replication set writable, as its administrator would.
@@ -131,12 +139,9 @@ impl Cluster {
     /// # Errors
     /// It is not there.
     pub fn get(&self, what: &str) -> Result<Value> {
-        let polled = |path: &str| output(self.bed.get(&format!("/api/v1/namespaces/{}/{path}", self.namespace)), "", SOON);
-        let text = match what.split_once('/') {
-            Some((kind @ ("pod" | "configmap" | "service"), name)) => polled(&format!("{kind}s/{name}")),
-            Some(("endpoints", _)) => polled(what),
-            None if what == "pods" => polled(what),
-            _ => self.kubectl(&["get", what, "-o", "json"]),
+        let text = match poll::path(&self.namespace, what) {
+            Some(path) => self.poller.get(&path),
+            None => self.kubectl(&["get", what, "-o", "json"]),
         };
         Ok(serde_json::from_str(&text?)?)
     }

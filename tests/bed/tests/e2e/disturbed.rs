@@ -6,11 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bed::images::Pair;
-use bed::testing::cluster::Cluster;
 use bed::testing::faults::Lasting;
 use bed::testing::reliability::Record;
 use bed::testing::run::{Ended, wait_until};
-use bed::testing::shape::Shape;
 use serde_json::Value;
 
 use crate::operations::{done, says, set, told, until};
@@ -207,7 +205,7 @@ pub fn scaled(stage: &Stage) -> Result<()> {
         let ended = disturbed(stage, 2, &[], 5, || to("4"))?;
         took = began.elapsed();
         ensure!(says(&ended, "MDB712") && says(&ended, "another client scaled db"), "{}", told(&ended));
-        let four = Cluster { shape: Shape { members: 4, ..stage.cluster.shape.clone() }, ..stage.cluster.clone() };
+        let four = stage.cluster.with_members(4);
         four.wait_healthy(SOON * 3)?;
         to("3")?;
         stage.cluster.wait_healthy(SOON * 2)?;

@@ -14,13 +14,13 @@ use anyhow::{Context, Result, anyhow};
 use bed::testing::cluster::Cluster;
 use bed::testing::faults::Faults;
 use bed::testing::keep;
+use bed::testing::passed::Passed;
 use bed::testing::plugin::Plugin;
 use bed::testing::reliability;
 use bed::testing::shape::Shape;
 use bed::{Bed, images};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
-use crate::passed::Passed;
 use crate::stage::Stage;
 
 /// From nothing to three members, on a machine that is busy with other clusters.
@@ -50,8 +50,8 @@ type Outcome = Result<Completion, Failed>;
 pub struct Run {
     pub bed: Bed,
     pub plugin: Plugin,
-    /// Trials that pass are added to it.
-    pub passed: Passed,
+    /// `None`: this run is no part of `--all`, and changes no file of the repository.
+    pub passed: Option<Passed>,
     /// No trial begins after this moment.
     pub until: Option<Instant>,
 }
@@ -150,7 +150,10 @@ impl Work {
         let bed = &run.bed;
         let folder = keep::folder(bed, &scenario.name)?;
         reliability::forget(bed.layout().root(), &scenario.name);
-        let outcome = self.play(run, cluster, scenario, &folder).and_then(|()| run.passed.add(&scenario.name));
+        let outcome = self.play(run, cluster, scenario, &folder);
+        if let Some(passed) = &run.passed {
+            passed.set(&scenario.name, outcome.is_ok())?;
+        }
         match &outcome {
             Ok(()) => drop(std::fs::remove_dir_all(&folder)),
             Err(_) => keep::keep(bed, cluster.as_ref(), &folder),

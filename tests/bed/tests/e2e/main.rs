@@ -1,7 +1,7 @@
 //! The plugin against real servers: `cargo bed test` runs this inside the bed.
 //!
 //! Arguments are those of any Rust test (`--list`, `--exact`, `--skip`), with any number of filters, and some more: `--all` adds the
-//! trials outside the selection and leaves out those that have passed with the same programs (`--fresh` runs these too), `--within 40m`
+//! trials outside the selection and leaves out those that have passed with the same sources (`--fresh` runs these too), `--within 40m`
 //! starts no trial after that time, `--clusters N` limits the number of clusters at once.
 
 mod apart;
@@ -17,7 +17,6 @@ mod grastate;
 mod groups;
 mod mixes;
 mod operations;
-mod passed;
 mod permissions;
 mod promises;
 mod rebuild;
@@ -36,6 +35,7 @@ mod verify;
 mod volumes;
 mod watch;
 
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -45,13 +45,13 @@ use bed::progress::Progress;
 use bed::testing::cluster::delete_leftovers;
 use bed::testing::faults::Faults;
 use bed::testing::ledger::Ledger;
+use bed::testing::passed::Passed;
 use bed::testing::plugin::Plugin;
 use bed::testing::shape::Source;
 use jiff::SignedDuration;
 use libtest_mimic::Arguments;
 
-use groups::Run;
-use passed::Passed;
+use groups::{Group, Run};
 
 /// Two cores carry two Galera clusters that start at once.
 const CLUSTERS: usize = 2;
@@ -83,6 +83,12 @@ fn run() -> Result<ExitCode> {
     if options.harness.list {
         return Ok(groups::list(catalogue, &options.harness));
     }
+    let passed = options.all.then(|| Passed::open(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."))).transpose()?;
+    let catalogue = match &passed {
+        // With a filter, trials run again even if they have passed.
+        Some(passed) if options.filters.is_empty() => not_passed(catalogue, passed, options.fresh)?,
+        _ => catalogue,
+    };
     let bed = Bed::open(&std::env::var("BED").unwrap_or_else(|_| "bed".to_owned()))?;
     if catalogue.iter().any(|group| group.shape.source == Source::Operator) {
         // Before any trial, so that the build slows none down; and outside the bed's network, where the module proxy can be reached.
@@ -99,17 +105,21 @@ fn run() -> Result<ExitCode> {
     Faults::of(&bed).undo_all().context("a fault of an earlier run cannot be undone")?;
     delete_leftovers(&bed)?;
     let plugin = Plugin::of(&bed)?;
-    let passed = Passed::open(bed.layout().root(), &[plugin.binary(), &std::env::current_exe()?], options.fresh)?;
-    let mut catalogue = catalogue;
-    // With a filter, trials run again even if they have passed.
-    if options.all && options.filters.is_empty() {
-        let (left, done) = passed.left(catalogue);
-        let count: usize = left.iter().map(|group| group.scenarios.len()).sum();
-        eprintln!("{done} trials have passed with this program, {count} are left; --fresh runs them all");
-        catalogue = left;
-    }
     let until = options.within.map(|limit| Instant::now() + limit);
     Ok(groups::run(Run { bed, plugin, passed, until }, catalogue, options.clusters, options.harness))
+}
+
+fn not_passed(mut catalogue: Vec<Group>, passed: &Passed, fresh: bool) -> Result<Vec<Group>> {
+    if fresh {
+        passed.clear()?;
+    }
+    let names = passed.names()?;
+    let count = |catalogue: &[Group]| catalogue.iter().map(|group| group.scenarios.len()).sum::<usize>();
+    let all = count(&catalogue);
+    catalogue.iter_mut().for_each(|group| group.scenarios.retain(|scenario| !names.contains(&scenario.name)));
+    catalogue.retain(|group| !group.scenarios.is_empty());
+    eprintln!("{} of {all} trials have passed with these sources; --fresh runs them again", all - count(&catalogue));
+    Ok(catalogue)
 }
 
 fn options(mut args: impl Iterator<Item = String>) -> Result<Options> {

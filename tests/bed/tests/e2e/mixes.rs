@@ -5,11 +5,10 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bed::testing::cluster::Cluster;
 use bed::testing::oracle;
 use bed::testing::run::Ended;
 use bed::testing::shape::mix::{Data, Program};
-use bed::testing::shape::{CLIENT_SERVICE, DATABASE, Kind, Mix, Shape, Source};
+use bed::testing::shape::{CLIENT_SERVICE, DATABASE, Kind, Mix, Source};
 use bed::testing::writers::{Acknowledged, Target, Writers};
 use serde_json::{Value, json};
 
@@ -163,7 +162,7 @@ fn is_unfinished(stage: &Stage) -> Result<bool> {
 fn holds(stage: &Stage, before: &Form, acknowledged: &Acknowledged) -> Result<()> {
     let now = form(stage)?;
     let members = u32::try_from(now.replicas.as_u64().unwrap_or_default())?;
-    let cluster = Cluster { shape: Shape { members, ..stage.cluster.shape.clone() }, ..stage.cluster.clone() };
+    let cluster = stage.cluster.with_members(members);
     cluster.wait_healthy(SOON)?;
     oracle::check(&cluster, acknowledged)?;
     ensure!(now.spec == before.spec, "the set is another one:\n{}\n{}", before.spec, now.spec);

@@ -6,11 +6,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::cluster::Cluster;
 use bed::testing::oracle;
 use bed::testing::reliability::Record;
 use bed::testing::run::{Ended, wait_until};
-use bed::testing::shape::{Kind, Shape};
+use bed::testing::shape::Kind;
 use bed::testing::writers::{Acknowledged, Target, Writers};
 use serde_json::{Value, json};
 
@@ -44,14 +43,9 @@ pub fn says(ended: &Ended, words: &str) -> Result<()> {
     Ok(())
 }
 
-/// The same cluster with another number of members.
-fn with(stage: &Stage, members: u32) -> Cluster {
-    Cluster { shape: Shape { members, ..stage.cluster.shape.clone() }, ..stage.cluster.clone() }
-}
-
 /// The cluster is healthy with this number of members, and no object of the plugin is left.
 fn whole(stage: &Stage, members: u32) -> Result<()> {
-    with(stage, members).wait_healthy(SOON)?;
+    stage.cluster.with_members(members).wait_healthy(SOON)?;
     let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
     ensure!(journal["data"]["current"].is_null(), "the journal is not closed: {journal:#}");
     nothing_left(stage)
@@ -98,7 +92,7 @@ pub fn written(
         written.errors
     );
     ensure!(written.acknowledged.rows() > 100, "hardly a row was written: {written:?}");
-    oracle::check(&with(stage, members), &written.acknowledged)?;
+    oracle::check(&stage.cluster.with_members(members), &written.acknowledged)?;
     Ok((written.acknowledged, took))
 }
 

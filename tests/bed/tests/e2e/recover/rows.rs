@@ -4,12 +4,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use bed::testing::cluster::Cluster;
 use bed::testing::faults::Lasting;
 use bed::testing::oracle;
 use bed::testing::reliability::Record;
 use bed::testing::run::wait_until;
-use bed::testing::shape::Shape;
 use bed::testing::writers::{Target, Writers};
 use serde_json::Value;
 
@@ -126,7 +124,7 @@ pub fn foreign_history(stage: &Stage) -> Result<()> {
 pub fn two_halves(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=2"])?;
-    let two = Cluster { shape: Shape { members: 2, ..stage.cluster.shape.clone() }, ..stage.cluster.clone() };
+    let two = stage.cluster.with_members(2);
     two.wait_healthy(SOON * 2)?;
     let pods = stage.cluster.pods()?;
     let [a, b] = pods.as_slice() else { anyhow::bail!("two pods") };

@@ -54,7 +54,8 @@ fn no_password(stage: &Stage) -> Result<()> {
     ensure!(refused.stderr.contains("1045"), "root needs no password: {refused:?}");
     stage.status(&Expected { exit: 4, codes: &["MDB904"], without: &["MDB903"], says: &["db-0"] })?;
     let told = stage.plugin.status(&stage.cluster, &["--password-from=secret/db-passwords:root"])?;
-    compare(&told, &Expected { exit: 0, without: &["MDB904"], says: &["11.8"], ..Expected::default() })
+    let series = stage.cluster.shape.version.to_string();
+    compare(&told, &Expected { exit: 0, without: &["MDB904"], says: &[&series], ..Expected::default() })
 }
 
 /// The server is healthy, and its data is lost with the pod.

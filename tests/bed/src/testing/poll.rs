@@ -1,0 +1,55 @@
+//! Reads objects over connections that stay open. Trials poll several times a second, and a process with a TLS handshake for each
+//! request would take a sixth of the machine's CPU time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use ureq::Agent;
+use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+
+use crate::Bed;
+use crate::layout::{API_ADDRESS, API_PORT};
+
+/// A client of the bed's API server, as its administrator. It works only in threads that have entered the bed's network.
+#[derive(Clone)]
+pub(super) struct Poller(Agent);
+
+impl Poller {
+    #[allow(deprecated, reason = "the plugin is built with ring, and another provider would be a second build")]
+    pub fn new(bed: &Bed, limit: Duration) -> Result<Self> {
+        let read = |file: &str| std::fs::read(bed.layout().pki().join(file)).with_context(|| format!("{file} cannot be read"));
+        let (certificate, key) = (Certificate::from_pem(&read("admin.crt")?)?, PrivateKey::from_pem(&read("admin.key")?)?);
+        let tls = TlsConfig::builder()
+            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .root_certs(RootCerts::new_with_certs(&[Certificate::from_pem(&read("ca.crt")?)?]))
+            .client_cert(Some(ClientCert::new_with_certs(&[certificate], key)));
+        let config = Agent::config_builder().tls_config(tls.build()).proxy(None).http_status_as_error(false);
+        Ok(Self(config.timeout_global(Some(limit)).build().into()))
+    }
+
+    /// The JSON of an object, or of a list.
+    pub fn get(&self, path: &str) -> Result<String> {
+        let url = format!("https://{API_ADDRESS}:{API_PORT}{path}");
+        let mut response = self.0.get(&url).call().with_context(|| format!("GET {path}"))?;
+        let body = response.body_mut().read_to_string().with_context(|| format!("GET {path}"))?;
+        ensure!(response.status().is_success(), "GET {path}: {body}");
+        Ok(body)
+    }
+}
+
+/// The path of what kubectl calls `what`, such as `sts/db`. `None`: trials do not poll this kind.
+pub(super) fn path(namespace: &str, what: &str) -> Option<String> {
+    let (kind, name) = what.split_at(what.find('/').unwrap_or(what.len()));
+    let (group, resource) = match kind {
+        "pod" | "pods" => ("api/v1", "pods"),
+        "configmap" => ("api/v1", "configmaps"),
+        "service" => ("api/v1", "services"),
+        "endpoints" => ("api/v1", "endpoints"),
+        "pvc" => ("api/v1", "persistentvolumeclaims"),
+        "sts" | "statefulset" => ("apis/apps/v1", "statefulsets"),
+        "mariadb" | "mariadb.k8s.mariadb.com" => ("apis/k8s.mariadb.com/v1alpha1", "mariadbs"),
+        _ => return None,
+    };
+    Some(format!("/{group}/namespaces/{namespace}/{resource}{name}"))
+}
