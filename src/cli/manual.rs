@@ -310,16 +310,18 @@ pub const PAGES: &[ManualPage] = &[
 /// The command line with its manual. The options of all commands are in the text of one command, and not in that of each.
 #[must_use]
 pub fn command(width: usize) -> Command {
-    let whole = Request::command();
-    let options = whole.get_arguments().filter(|arg| arg.is_global_set()).cloned();
-    let mut listed = Command::new(OPTIONS).disable_help_flag(true).help_template("{all-args}").term_width(width).args(options);
-    let listed = listed.render_help();
-    let about = "List the options that all commands accept";
-    let options = Command::new(OPTIONS).about(about).override_help(listed);
-    let whole = whole.mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
+    let options = Command::new(OPTIONS).about("List the options that all commands accept").defer(list_options);
+    let whole = Request::command().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
     let start = format!("Start with: kubectl mariadb status\nExit codes and findings: kubectl mariadb explain\n{MORE}");
     let whole = whole.subcommand(options).term_width(width).after_help(start);
     whole.mut_subcommands(|command| explained(command, ""))
+}
+
+/// Makes the list of the global options the help of a command that has inherited them.
+fn list_options(command: Command) -> Command {
+    let listed =
+        command.clone().disable_help_flag(true).help_template("{all-args}").mut_args(|arg| arg.hide(false)).render_help();
+    command.override_help(listed)
 }
 
 const MORE: &str = "Options of all commands, such as -n and -o: kubectl mariadb options";

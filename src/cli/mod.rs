@@ -189,7 +189,11 @@ fn unknown_verb(verb: &str, meant: Option<&str>) -> String {
 /// # Errors
 /// [`EarlyExit`]: there is a text to print and nothing to run.
 pub fn parse(args: impl IntoIterator<Item = OsString>, width: Option<u16>) -> Result<Request, EarlyExit> {
+    let args: Vec<OsString> = args.into_iter().collect();
     let command = manual::command(width.map_or(80, usize::from).clamp(60, 100));
+    // clap copies the global options into every command, which is half of the work for a line that names none, such as `--help`.
+    let names_command = args.iter().any(|arg| arg == "help" || command.find_subcommand(arg).is_some());
+    let command = if names_command { command } else { command.mut_args(|arg| arg.global(false)) };
     // How long a dump takes depends on its size alone.
     let mut command = command.mut_subcommand("restore", |restore| restore.mut_arg("timeout", |limit| limit.default_value("0")));
     let mut matches = command.try_get_matches_from_mut(args).map_err(EarlyExit)?;
