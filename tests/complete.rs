@@ -4,6 +4,7 @@ mod shells;
 
 use kubectl_mariadb::process::Process;
 
+use crate::support::log::ROUND;
 use crate::support::server::{Answer, Server};
 use crate::support::world::{Cluster, Shared, World};
 
@@ -84,7 +85,7 @@ async fn an_api_server_that_does_not_respond_costs_the_time_limit_only() {
 
 #[tokio::test]
 async fn a_cluster_costs_two_requests_whatever_there_is() {
-    let (_world, server) = fleet().await;
+    let server = fleet().await.0.serve_as(Server::builder().delay(ROUND)).await;
     offered(&server, "status ").await;
     insta::assert_snapshot!("requests", server.log().text());
 }

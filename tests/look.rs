@@ -17,6 +17,7 @@ use kubectl_mariadb::model::wsrep::{ClusterStatus, LocalState};
 use kubectl_mariadb::observe::{self, Depth, probe};
 use kubectl_mariadb::process::Clock;
 
+use crate::support::log::ROUND;
 use crate::support::server::Server as FakeServer;
 use crate::support::world::{Cluster, ExecState, Node, Pod, Shared, Sql, World};
 
@@ -259,7 +260,7 @@ async fn a_session_takes_every_sample_through_one_exec() {
 #[tokio::test]
 async fn one_cluster_takes_two_rounds() {
     let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let server = world.serve_as(FakeServer::builder().delay(Duration::from_millis(150))).await;
+    let server = world.serve_as(FakeServer::builder().delay(ROUND)).await;
     look(&server).await;
     // The second round takes over the connections of the first; a race may open one more.
     assert!((6..=7).contains(&server.connections()), "{}", server.connections());
@@ -269,7 +270,7 @@ async fn one_cluster_takes_two_rounds() {
 #[tokio::test]
 async fn the_only_cluster_of_a_namespace_takes_two_rounds_without_its_name() {
     let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let server = world.serve_as(FakeServer::builder().delay(Duration::from_millis(150))).await;
+    let server = world.serve_as(FakeServer::builder().delay(ROUND)).await;
     observe::fleet(&server.api().await, Scope::Namespace("shop"), None, depth(), |_| {}).await.unwrap();
     assert_eq!(server.log().rounds().len(), 2, "{}", server.log().text());
 }

@@ -10,6 +10,7 @@ use kubectl_mariadb::failure::{Exit, Kind};
 use kubectl_mariadb::model::fact::{Fact, Why};
 use serde_json::json;
 
+use crate::support::log::ROUND;
 use crate::support::{Answer, Server};
 
 /// Requests the StatefulSet `db` from a server with this response.
@@ -82,7 +83,7 @@ async fn a_refused_connection_is_reported_at_once() {
 /// The sequence of `status`: two GETs, then an exec for each of three pods.
 #[tokio::test]
 async fn execs_use_the_connections_of_the_requests_before_them() {
-    let server = Server::builder().delay(Duration::from_millis(150));
+    let server = Server::builder().delay(ROUND);
     let server = server
         .start(|request| match request.exec_pod() {
             Some(_) => Answer::exec(|exec| exec.exit(0)),

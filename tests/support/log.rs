@@ -2,9 +2,12 @@
 
 use std::fmt::Write as _;
 use std::sync::Mutex;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::Request;
+
+/// The delay of a server whose rounds a test compares: longer than a busy machine takes between the requests of one round.
+pub const ROUND: Duration = Duration::from_millis(500);
 
 /// Every request in order of arrival.
 #[derive(Default)]
