@@ -60,7 +60,7 @@ pub fn lost_node(stage: &Stage) -> Result<()> {
     let seen = run(stage, &["--yes", "--recover-positions"])?;
     seen.refused(4, "Unread")?;
     let why = seen.member(1)?["filesUnknown"]["message"].as_str().unwrap_or_default();
-    ensure!(why == format!("the volume of {claim} is on node {node}, which is silent"), "{}", seen.told());
+    ensure!(why == format!("the volume of {claim} is on node {node}, which does not respond"), "{}", seen.told());
     ensure!(seen.document["helpers"].as_array().is_some_and(|helpers| helpers.len() == 2), "{}", seen.told());
     ensure!(seen.position(0)?.1 == "grastate" && seen.position(2)?.1 == "grastate", "{}", seen.told());
     nothing_left(stage)?;

@@ -267,13 +267,13 @@ pub fn paused_partition(stage: &Stage) -> Result<()> {
         let refused = run(stage, &RECOVER)?;
         refused.refused("MDB707")?;
         ensure!(standing(stage)? == before, "it has changed something:\n{}", refused.told());
-        let open = r#"[{"op":"add","path":"/spec/updateStrategy/rollingUpdate/partition","value":0}]"#;
+        let open = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}"#;
         let says = refused.document["next"].as_array().into_iter().flatten().any(|next| {
             let next = next.as_str().unwrap_or_default();
-            next.contains("patch statefulset db --type=json") && next.contains(open)
+            next.contains("patch statefulset db --type=merge") && next.contains(open)
         });
         ensure!(says, "it does not name the next command:\n{}", refused.told());
-        stage.cluster.kubectl(&["patch", "statefulset", "db", "--type=json", "-p", open])?;
+        stage.cluster.kubectl(&["patch", "statefulset", "db", "--type=merge", "-p", open])?;
         let recovered = run(stage, &RECOVER)?;
         recovered.ended(0, "done")?;
         Ok(recovered)

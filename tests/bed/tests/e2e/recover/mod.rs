@@ -18,8 +18,8 @@ use serde_json::Value;
 use crate::grastate::{nothing_left, outage};
 use crate::stage::{Expected, SOON, Stage};
 
-/// A recovery of three small members on a busy machine.
-const LIMIT: Duration = Duration::from_secs(480);
+/// A recovery of three small members on a busy machine, and five attempts of 70 s each at a helper pod that cannot be scheduled.
+const LIMIT: Duration = Duration::from_secs(720);
 
 struct Recover {
     ended: Ended,
