@@ -1,5 +1,5 @@
 //! Reads objects over connections that stay open. Trials poll several times a second, and a process with a TLS handshake for each
-//! request would take a sixth of the machine's CPU time.
+//! request would take CPU time from the servers.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -25,9 +25,9 @@ const AFTER_ERROR: Duration = Duration::from_millis(200);
 /// The same where it only has to find the server that accepts writes.
 const SEARCHING: Duration = Duration::from_millis(5);
 
-/// How long the writers of [`Writers::start`] write without a pause. Trials cause their fault in this time.
+/// How long the writers of [`Writers::start`] write without a pause. A fault that follows their start meets them at full speed.
 const BURST: Duration = Duration::from_secs(5);
-/// Their rest after each row from then on. Without it, the writers of one cluster keep a whole core busy.
+/// Their rest after each row from then on. It leaves CPU time for the other clusters of a run.
 const REST: Duration = Duration::from_millis(50);
 
 /// Which pods the writers write to.

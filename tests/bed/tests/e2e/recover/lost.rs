@@ -144,9 +144,8 @@ pub fn with_its_node(stage: &Stage) -> Result<()> {
     eprintln!("         {} after {:.0} s", given_up.said(), given_up.took.as_secs_f32());
     if given_up.ended.code != Some(0) {
         // The others run by now. The PVC on the lost node prevents the mark on db-2, and the plugin says what to do.
-        let told = given_up.told().split_whitespace().collect::<Vec<_>>().join(" ");
         let advice = format!("delete the PVC {} and resume", claim.trim_start_matches("pvc/"));
-        ensure!(told.contains(&advice), "{}", given_up.told());
+        ensure!(given_up.said().contains(&advice), "{}", given_up.told());
         stage.cluster.kubectl(&["delete", &claim, "--wait=false"])?;
         run(stage, &["operation", "resume", "-y"])?.ended(0, "done")?;
     }
