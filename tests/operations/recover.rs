@@ -55,6 +55,18 @@ async fn a_running_member_without_a_quorum_is_not_bootstrapped_over_newer_rows()
     assert!(run.stderr.contains("No quorum on db-2") && run.stderr.contains("use db-0 as the bootstrap node"), "{}", run.stderr);
 }
 
+/// The limit for a member that may need an SST is an hour.
+#[tokio::test]
+async fn a_wait_that_ends_by_the_timeout_names_the_time_that_it_took() {
+    let mut cluster = cluster(true);
+    cluster.as_galera().cut(&[&[0, 1], &[2]]);
+    let server = serve(&World::with([cluster]), &Fates::default()).await;
+    let began = std::time::Instant::now();
+    let run = played(&server, &[RECOVER, &["--timeout=1s"]].concat(), 6).await;
+    let named = run.stdout.split_once("Waited for ").and_then(|(_, rest)| rest.split(' ').next()?.parse::<u64>().ok());
+    assert!(named.is_some_and(|seconds| seconds <= began.elapsed().as_secs()), "{}", run.stdout);
+}
+
 #[tokio::test]
 async fn between_two_histories_none_is_chosen_and_what_was_begun_is_reverted() {
     let world = outage(false);

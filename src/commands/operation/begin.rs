@@ -24,6 +24,7 @@ use crate::decide::operation::plan::Loss;
 use crate::decide::operation::prospect::Prospect;
 use crate::decide::operation::scale::Volumes;
 use crate::decide::operation::switchover::{Promotion, failover as failing};
+use crate::decide::operation::waits::Waits;
 use crate::decide::operation::{choice, rebuild as rebuilding, scale as scaling, upgrade as upgrading};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::names::{Ordinal, Target};
@@ -203,14 +204,14 @@ pub async fn begin(
     let told = OperationMessages::of(target, intent, desk.flags.clone());
     let mut preparation = Preparation { api, target, intent, depth: desk.depth, pace, gitops_paused, waited: false };
     let (signals, dry_run) = (desk.process.signals, desk.write.dry_run != DryRun::None);
-    let mut proofs = 0;
+    let (began, mut proofs) = (Instant::now(), 0);
     let first = async {
         loop {
             let set = whole_set(api, target).await?;
             let mut held = Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
             let ready = match awaited(desk, &mut preparation, &set, &held).await? {
                 Prospect::Wait { why, limit, .. } if dry_run => return Ok(Err(told.would_wait(&why, limit))),
-                Prospect::Wait { why, limit, .. } => return Ok(Err(told.waited(&why, limit))),
+                Prospect::Wait { why, .. } => return Ok(Err(told.waited(&why, began.elapsed()))),
                 Prospect::Nothing(why) => return Ok(Err(told.nothing(why))),
                 Prospect::Reached { task, ends_current } => {
                     if ends_current && !dry_run {
@@ -261,7 +262,7 @@ async fn awaited(
     set: &Value,
     held: &Held<'_>,
 ) -> Result<Prospect, Failure> {
-    let began = Instant::now();
+    let (began, mut waits) = (Instant::now(), Waits::default());
     let mut told = String::new();
     let mut hidden: Option<Instant> = None;
     loop {
@@ -280,10 +281,11 @@ async fn awaited(
             found => return Ok(found),
         };
         let late = desk.deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        let long = began.elapsed() >= limit.min(desk.process.pace.reform);
+        let spent = waits.under(limit, began.elapsed());
+        let long = spent >= limit.min(desk.process.pace.reform);
         if then && long && !late {
             preparation.waited = true;
-        } else if desk.write.dry_run != DryRun::None || late || began.elapsed() >= limit {
+        } else if desk.write.dry_run != DryRun::None || late || spent >= limit {
             return Ok(Prospect::Wait { why, limit, then });
         }
         if told != why {

@@ -63,6 +63,7 @@ pub mod task;
 mod trial;
 mod undo;
 pub mod upgrade;
+pub mod waits;
 mod writable;
 mod zero;
 

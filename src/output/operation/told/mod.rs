@@ -285,9 +285,9 @@ impl OperationMessages<'_> {
 
     /// The cluster did not get ready by itself in time.
     #[must_use]
-    pub fn waited(&self, why: &str, limit: Duration) -> OperationOutput {
+    pub fn waited(&self, why: &str, elapsed: Duration) -> OperationOutput {
         let name = &self.target.name;
-        let message = format!("Waited for {} s without success: {why}. Nothing was changed.", limit.as_secs());
+        let message = format!("Waited for {} s without success: {why}. Nothing was changed.", elapsed.as_secs());
         OperationOutput::Ended(self.end("timedOut", Exit::TimedOut, message).next(self.line(&format!("status {name}"))))
     }
 
