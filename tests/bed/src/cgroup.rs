@@ -102,9 +102,23 @@ fn make_in(hierarchy: &Path, group: &Path) -> Result<()> {
                 fs::write(place.join(list), fs::read(parent.join(list))?)?;
             }
         }
+        if parent == hierarchy {
+            favour(&place)?;
+        }
     }
     if unified {
         hand_down(&place)?;
+    }
+    Ok(())
+}
+
+/// Gives the group of all pods four times the default CPU weight. Each of a bed's fourteen services has the default weight for itself,
+/// so on a busy machine the servers would miss the plugin's timeouts.
+fn favour(place: &Path) -> Result<()> {
+    for (file, weight) in [("cpu.shares", "4096"), ("cpu.weight", "400")] {
+        if place.join(file).exists() {
+            fs::write(place.join(file), weight)?;
+        }
     }
     Ok(())
 }

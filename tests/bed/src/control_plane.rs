@@ -227,6 +227,8 @@ pub(crate) fn kubectl(bed: &Layout, args: &[&str]) -> std::process::Command {
     let enter = format!("--net={}", bed.network().display());
     let mut kubectl = command(&["nsenter", &enter]);
     kubectl.arg(bed.bin().join("kubectl")).arg("--kubeconfig").arg(crate::pki::kubeconfig(bed)).args(args);
+    // It starts in less CPU time if it collects no garbage; the limit is for one that watches.
+    kubectl.envs([("GOGC", "off"), ("GOMEMLIMIT", "256MiB")]);
     kubectl
 }
 

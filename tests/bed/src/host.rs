@@ -19,7 +19,7 @@ pub type Need = (&'static str, &'static str);
 /// What a running bed needs.
 const NEEDS: [Need; 17] = [
     ("containerd", "containerd"),
-    ("runc", "runc"),
+    ("crun", "crun"),
     ("/usr/lib/cni/bridge", "containernetworking-plugins"),
     ("/usr/lib/cni/portmap", "containernetworking-plugins"),
     ("etcd", "etcd-server"),

@@ -138,6 +138,8 @@ pub(crate) fn spawn_detached(command: &Command, log: &Path) -> Result<u32> {
     let mut child = Command::new("setsid")
         .arg(command.get_program())
         .args(command.get_args())
+        // The services are Go programs with little work. Fewer collections and one thread each leave CPU time to the servers.
+        .envs([("GOGC", "300"), ("GOMAXPROCS", "1")])
         .stdin(Stdio::null())
         .stderr(out.try_clone()?)
         .stdout(out)

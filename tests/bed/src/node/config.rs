@@ -21,8 +21,8 @@ pub(super) fn files(node: &NodeLayout, reserved_memory: u64) -> Vec<(&'static st
 }
 
 fn containerd() -> String {
-    // restrict_oom_score_adj: without CAP_SYS_RESOURCE runc could not give a sandbox its score and
-    // would end with "can't get final child's PID from pipe: EOF".
+    // crun: every probe of every pod is an exec, for which runc needs several times the CPU time.
+    // restrict_oom_score_adj: without CAP_SYS_RESOURCE a sandbox cannot be given its score, and would not start.
     format!(
         r#"version = 2
 root = "/var/lib/containerd"
@@ -44,6 +44,7 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
       runtime_type = "io.containerd.runc.v2"
       [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
+        BinaryName = "crun"
         SystemdCgroup = false
 "#
     )

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_bind, mount_change};
+use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount};
 use rustix::process::{WaitOptions, wait};
 
 use crate::command::{command, output};
@@ -46,6 +46,7 @@ pub fn run(name: &str, root: &Path) -> Result<()> {
         fs::create_dir_all(folder)?;
     }
     pretend_settings()?;
+    hide_hybrid_cgroups()?;
     // /var/lib last: it hides the node's own folder.
     for folder in ["var/log", "var/lib"] {
         mount_bind(root.join(folder), Path::new("/").join(folder)).with_context(|| format!("/{folder} cannot be mounted"))?;
@@ -71,6 +72,15 @@ fn pretend_settings() -> Result<()> {
         let pretended = Path::new("/run/bed").join(setting.replace('/', "."));
         fs::write(&pretended, format!("{value}\n"))?;
         mount_bind(&pretended, &real).with_context(|| format!("{} cannot be covered", real.display()))?;
+    }
+    Ok(())
+}
+
+/// crun refuses a host that has controllers in both versions of cgroups. The kubelet uses only version 1 there.
+fn hide_hybrid_cgroups() -> Result<()> {
+    let second = Path::new("/sys/fs/cgroup/unified");
+    if second.join("cgroup.controllers").exists() {
+        unmount(second, UnmountFlags::DETACH).with_context(|| format!("{} cannot be unmounted", second.display()))?;
     }
     Ok(())
 }

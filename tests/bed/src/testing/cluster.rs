@@ -190,11 +190,11 @@ impl Cluster {
     /// Runs a shell script in the database container.
     ///
     /// # Errors
-    /// It is not done within 20 s.
+    /// It is not done within a minute.
     pub fn exec(&self, ordinal: u32, script: &str, stdin: &str) -> Result<Ended> {
         let pod = format!("{NAME}-{ordinal}");
         let args = ["-n", &self.namespace, "exec", "-i", &pod, "-c", self.shape.layout().container, "--", "sh", "-c", script];
-        run(self.bed.kubectl(&args), stdin, Duration::from_secs(20))
+        run(self.bed.kubectl(&args), stdin, 2 * SOON)
     }
 
     /// A connection over TCP directly to the pod, as root: fast, and independent of the API server.

@@ -113,9 +113,9 @@ fn container(shape: &Shape) -> Value {
             file("MARIADB_GALERA_MARIABACKUP_PASSWORD_FILE", "mariadb-galera-mariabackup-password"),
         ],
         "ports": [port("mysql", LAYOUT.port), port("galera", 4567), port("ist", 4568), port("sst", 4444)],
-        "startupProbe": every(&alive, 1, 240),
-        "readinessProbe": every(&alive, 2, 2),
-        "livenessProbe": every(&alive, 10, 6),
+        "startupProbe": every(&alive, 2, 120),
+        "readinessProbe": every(&alive, 5, 2),
+        "livenessProbe": every(&alive, 20, 3),
         "resources": resources(),
         "volumeMounts": [
             {"name": "previous-boot", "mountPath": format!("{HOME}/.bootstrap")},

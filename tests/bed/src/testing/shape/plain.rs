@@ -115,9 +115,9 @@ impl Plain {
                 {"name": "MARIADB_INITDB_SKIP_TZINFO", "value": "1"},
             ],
             "ports": [{"name": "sql", "containerPort": layout.port}],
-            "startupProbe": every(&answers, 1, 240),
-            "readinessProbe": every(&serves, 2, 2),
-            "livenessProbe": every(&answers, 10, 6),
+            "startupProbe": every(&answers, 2, 120),
+            "readinessProbe": every(&serves, 5, 2),
+            "livenessProbe": every(&answers, 20, 3),
             "resources": resources(),
             "volumeMounts": [
                 {"name": layout.claim, "mountPath": layout.datadir},

@@ -154,7 +154,7 @@ pub fn scaling_in_deletes(stage: &Stage) -> Result<()> {
 pub fn joiner_that_its_probe_kills(stage: &Stage) -> Result<()> {
     let probe = json!([
         {"op": "replace", "path": "/spec/updateStrategy", "value": {"type": "OnDelete"}},
-        {"op": "replace", "path": "/spec/template/spec/containers/0/startupProbe/failureThreshold", "value": 45},
+        {"op": "replace", "path": "/spec/template/spec/containers/0/startupProbe/failureThreshold", "value": 22},
     ]);
     stage.cluster.kubectl(&["patch", "sts", "db", "--type=json", "-p", &probe.to_string()])?;
     stage.cluster.exec(2, "rm /var/lib/mysql/grastate.dat", "")?;
