@@ -24,11 +24,14 @@ const PREPARED: Duration = Duration::from_secs(30);
 const AFTER_ERROR: Duration = Duration::from_millis(200);
 /// The same where it only has to find the server that accepts writes.
 const SEARCHING: Duration = Duration::from_millis(5);
+/// The same once no writer has had an acknowledgement for [`LONG_OUTAGE`].
+const AFTER_OUTAGE: Duration = Duration::from_secs(1);
+const LONG_OUTAGE: Duration = Duration::from_secs(15);
 
-/// How long the writers of [`Writers::start`] write without a pause. A fault that follows their start meets them at full speed.
-const BURST: Duration = Duration::from_secs(5);
+/// How long writers keep the pace at which they start. A fault that follows their start meets them at that pace.
+const BURST: Duration = Duration::from_secs(3);
 /// Their rest after each row from then on. It leaves CPU time for the other clusters of a run.
-const REST: Duration = Duration::from_millis(50);
+const REST: Duration = Duration::from_millis(200);
 
 /// Which pods the writers write to.
 #[derive(Clone, Debug)]
@@ -154,22 +157,31 @@ struct Own {
 }
 
 impl Writers {
-    /// Starts `count` writers that write as fast as the database allows for five seconds, and then up to 20 rows a second each; `log`
-    /// gets a line `w<writer> <id>` per acknowledged row.
+    /// Starts `count` writers that write as fast as the database allows for three seconds, and then up to five rows a second each;
+    /// `log` gets a line `w<writer> <id>` per acknowledged row.
     ///
     /// # Errors
     /// The log or the tables cannot be made.
     pub fn start(cluster: &Cluster, target: &Target, count: usize, log: &Path) -> Result<Self> {
-        Self::paced(cluster, target, count, Rest { after: BURST, each: REST }, log)
+        Self::paced(cluster, target, count, Rest { first: Duration::ZERO, later: REST }, log)
     }
 
-    /// The same with this rest after each row, from the first one on. A replica with one thread never catches up with writers that do
-    /// not rest.
+    /// The same with this rest after each row of the first three seconds. A replica with one thread falls far behind writers that do not
+    /// rest.
     ///
     /// # Errors
     /// As [`Self::start`].
     pub fn resting(cluster: &Cluster, target: &Target, count: usize, rest: Duration, log: &Path) -> Result<Self> {
-        Self::paced(cluster, target, count, Rest { after: Duration::ZERO, each: rest }, log)
+        Self::paced(cluster, target, count, Rest { first: rest, later: REST.max(rest) }, log)
+    }
+
+    /// The same with this rest to the end: for trials that measure how long clients wait, or that need writes in flight at a moment
+    /// that they do not choose.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub fn steady(cluster: &Cluster, target: &Target, count: usize, rest: Duration, log: &Path) -> Result<Self> {
+        Self::paced(cluster, target, count, Rest { first: rest, later: rest }, log)
     }
 
     fn paced(cluster: &Cluster, target: &Target, count: usize, rest: Rest, log: &Path) -> Result<Self> {
@@ -246,11 +258,11 @@ struct Writer {
     rest: Rest,
 }
 
-/// A writer rests for `each` after every row, once it has written for `after`.
+/// The rest after each row: during [`BURST`], and later.
 #[derive(Clone, Copy)]
 struct Rest {
-    after: Duration,
-    each: Duration,
+    first: Duration,
+    later: Duration,
 }
 
 impl Writer {
@@ -271,9 +283,7 @@ impl Writer {
                 Ok(()) => {
                     self.acknowledged(next);
                     own.ids.insert(next);
-                    if began.elapsed() >= self.rest.after {
-                        thread::sleep(self.rest.each);
-                    }
+                    thread::sleep(if began.elapsed() < BURST { self.rest.first } else { self.rest.later });
                 }
                 Err(why) => {
                     let code =
@@ -282,7 +292,9 @@ impl Writer {
                     own.last_error = Some(format!("{why:#}"));
                     server = None;
                     attempt += 1;
-                    thread::sleep(pause);
+                    // During a long outage, each attempt costs the API server a list of pods.
+                    let outage = self.pace.lock().expect("no writer dies holding the pace").last.elapsed();
+                    thread::sleep(if outage > LONG_OUTAGE { AFTER_OUTAGE } else { pause });
                 }
             }
         }

@@ -77,8 +77,7 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     create_claim(stage, "backups")?;
     let (log, local) = (stage.folder.join("to-a-second"), stage.folder.join("physical"));
     let local = local.to_str().context("a path")?;
-    let target = if cluster.shape.kind == Kind::Replication { Target::Writable } else { Target::Any };
-    let writers = Writers::resting(cluster, &target, WRITERS, Duration::from_millis(2), &log)?;
+    let writers = Writers::resting(cluster, &open_member(stage), WRITERS, Duration::from_millis(2), &log)?;
     let first = first_rows(&log)?;
     let is_operated = cluster.shape.source == Source::Operator;
     // The roles of the page are for sets without an operator.
@@ -129,10 +128,11 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
 /// What each method costs the writers: rows per second, and the longest time without an acknowledgement.
 pub fn beside_writers(stage: &Stage) -> Result<()> {
     add_large_table(stage)?;
-    let (writers, _) = writing(stage)?;
+    let log = stage.folder.join("acknowledged");
+    let writers = Writers::steady(&stage.cluster, &open_member(stage), WRITERS, Duration::from_millis(20), &log)?;
     // It waits until the replica has the large table.
     done(stage, &["backup", "create", "db", PATIENT], 0)?;
-    let rows = || fs::read_to_string(stage.folder.join("acknowledged")).map(|log| log.lines().count());
+    let rows = || fs::read_to_string(&log).map(|log| log.lines().count());
     let mut figures = Vec::new();
     for method in ["none", "logical", "physical", "snapshot"] {
         let (before, began, _) = (rows()?, Instant::now(), writers.longest_gap());
@@ -321,9 +321,12 @@ pub fn add_large_table(stage: &Stage) -> Result<()> {
 /// Writers that have written some rows, and these rows.
 pub fn writing(stage: &Stage) -> Result<(Writers, Acknowledged)> {
     let (log, cluster) = (stage.folder.join("acknowledged"), &stage.cluster);
-    let target = if cluster.shape.kind == Kind::Replication { Target::Writable } else { Target::Any };
-    let writers = Writers::resting(cluster, &target, WRITERS, Duration::from_millis(20), &log)?;
+    let writers = Writers::resting(cluster, &open_member(stage), WRITERS, Duration::from_millis(20), &log)?;
     Ok((writers, first_rows(&log)?))
+}
+
+fn open_member(stage: &Stage) -> Target {
+    if stage.cluster.shape.kind == Kind::Replication { Target::Writable } else { Target::Any }
 }
 
 /// Waits until the writers have written rows, and returns these rows.

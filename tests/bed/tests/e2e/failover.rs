@@ -44,7 +44,7 @@ struct Promoted {
 impl<'a> Outage<'a> {
     fn begin(stage: &'a Stage) -> Result<Self> {
         let (old, log) = (primary(stage)?, stage.folder.join("acknowledged"));
-        let writers = Writers::resting(&stage.cluster, &Target::Writable, WRITERS, Duration::from_millis(4), &log)?;
+        let writers = Writers::steady(&stage.cluster, &Target::Writable, WRITERS, Duration::from_millis(4), &log)?;
         thread::sleep(Duration::from_secs(2));
         Ok(Self { stage, old, replicas: [(old + 1) % 3, (old + 2) % 3], writers })
     }

@@ -17,6 +17,9 @@ use crate::permissions::by_the_page;
 use crate::stage::{Expected, SOON, Stage};
 use crate::upgrade::{PATIENT, led_by};
 
+/// Of each writer after a row: short enough for writes to be in flight when the primary is closed.
+const REST: Duration = Duration::from_millis(20);
+
 /// Each server in turn becomes the primary.
 pub fn in_turn(stage: &Stage) -> Result<()> {
     switched(stage, 3)
@@ -31,7 +34,7 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
     let is_operated = stage.cluster.shape.source == Source::Operator;
     // mariadb-operator makes the new primary writable before the replicas have their positions: clients have to use its Service.
     let target = if is_operated { Target::Service("db-primary".to_owned()) } else { Target::Writable };
-    let writers = Writers::resting(&stage.cluster, &target, 3, Duration::from_millis(2), &stage.folder.join("acknowledged"))?;
+    let writers = Writers::steady(&stage.cluster, &target, 3, REST, &stage.folder.join("acknowledged"))?;
     let (mut gaps, began) = (Vec::new(), Instant::now());
     for number in 1..=times {
         let to = format!("db-{}", number % 3);
@@ -74,7 +77,7 @@ pub fn compared(stage: &Stage) -> Result<()> {
     }
     let (mut figures, mut rows) = (Vec::new(), 0);
     for with_plugin in [true, false].repeat(ROUNDS) {
-        let writers = Writers::resting(&stage.cluster, &target, 3, Duration::from_millis(2), &stage.folder.join("compared"))?;
+        let writers = Writers::steady(&stage.cluster, &target, 3, REST, &stage.folder.join("compared"))?;
         let old = primary(stage)?;
         let new = (old + 1) % 3;
         match (with_plugin, is_operated) {
@@ -122,7 +125,7 @@ fn by_the_operator(stage: &Stage, new: u32) -> Result<()> {
 
 /// Two users choose different servers at the same time. Afterwards the pod of the old primary is replaced, and stays a replica.
 pub fn two_at_once(stage: &Stage) -> Result<()> {
-    let writers = Writers::resting(&stage.cluster, &Target::Writable, 3, Duration::from_millis(2), &stage.folder.join("two"))?;
+    let writers = Writers::steady(&stage.cluster, &Target::Writable, 3, REST, &stage.folder.join("two"))?;
     let old = primary(stage)?;
     let (pod, choices) = (format!("db-{old}"), [(old + 1) % 3, (old + 2) % 3]);
     let start =
@@ -141,7 +144,7 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
 /// The plugin is killed as soon as the old primary is read-only: `operation resume` finishes the switchover, `operation abort` reverts
 /// it.
 pub fn killed(stage: &Stage) -> Result<()> {
-    let writers = Writers::resting(&stage.cluster, &Target::Writable, 3, Duration::from_millis(2), &stage.folder.join("killed"))?;
+    let writers = Writers::steady(&stage.cluster, &Target::Writable, 3, REST, &stage.folder.join("killed"))?;
     let began = Instant::now();
     for (number, way) in ["resume", "abort", "resume", "abort"].into_iter().enumerate() {
         let primary = primary(stage)?;
@@ -182,7 +185,7 @@ pub fn drained(stage: &Stage) -> Result<()> {
     let is_led =
         || cluster.get("endpoints/db-writer").map(|found| found["subsets"][0]["addresses"][0]["targetRef"]["name"].clone());
     wait_until("the Service leads to db-0", SOON, || is_led().and_then(|pod| Ok(ensure!(pod == "db-0", "{pod}"))))?;
-    let writers = Writers::resting(cluster, &target, 3, Duration::from_millis(2), &stage.folder.join("drained"))?;
+    let writers = Writers::steady(cluster, &target, 3, REST, &stage.folder.join("drained"))?;
     let old = cluster.pod(0)?;
     let (mut short, mut long) = (cluster.connect_writer(&old)?, cluster.connect_writer(&old)?);
     for (server, id) in [(&mut short, 1), (&mut long, 2)] {

@@ -19,7 +19,7 @@ use crate::upgrade::{PATIENT, led_by};
 
 fn writers(stage: &Stage) -> Result<Writers> {
     let service = Target::Service(CLIENT_SERVICE.to_owned());
-    Writers::resting(&stage.cluster, &service, 3, Duration::from_millis(10), &stage.folder.join("acknowledged"))
+    Writers::steady(&stage.cluster, &service, 3, Duration::from_millis(20), &stage.folder.join("acknowledged"))
 }
 
 fn switchover(stage: &Stage, to: &str, exit: i32) -> Result<Ended> {

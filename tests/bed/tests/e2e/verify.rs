@@ -25,7 +25,7 @@ pub fn differences(stage: &Stage) -> Result<()> {
         primary,
         &format!("CREATE TABLE {DATABASE}.still (id INT PRIMARY KEY, v VARCHAR(9)) SELECT seq AS id, 'same' AS v FROM {DATABASE}.seq_1_to_30000"),
     )?;
-    let writers = Writers::resting(cluster, &target, 3, Duration::from_millis(2), &stage.folder.join("compared"))?;
+    let writers = Writers::steady(cluster, &target, 3, Duration::from_millis(20), &stage.folder.join("compared"))?;
     std::thread::sleep(Duration::from_secs(2));
     let same = done(stage, &["verify-data", "db"], 0)?;
     ensure!(says(&same, "all servers have the same data"), "{}", told(&same));

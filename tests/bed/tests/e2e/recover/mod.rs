@@ -102,7 +102,7 @@ pub fn all_killed(stage: &Stage) -> Result<()> {
     let whole = run(stage, &["galera", "recover", "-y"])?;
     whole.ended(0, "nothingToDo")?;
     // They never rest: the members have to join a cluster that is as busy as it can be.
-    let writers = Writers::resting(&stage.cluster, &Target::Any, 3, Duration::ZERO, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::steady(&stage.cluster, &Target::Any, 3, Duration::ZERO, &stage.folder.join("acknowledged"))?;
     std::thread::sleep(Duration::from_secs(3));
     let datadir = stage.cluster.shape.layout().datadir;
     for ordinal in 0..3 {
