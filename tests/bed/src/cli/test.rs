@@ -18,13 +18,13 @@ use super::cargo::{Built, build, cargo};
 /// What is asked for.
 #[derive(clap::Args)]
 pub struct Args {
-    /// Every trial on real servers, not just a selection; continues an earlier run with the same sources
+    /// Every trial on real servers, not just a selection; leaves out those that have passed with these sources
     #[arg(long)]
     all: bool,
     /// With --all: start no further trial after this time, such as 40m
     #[arg(long, requires = "all", value_name = "DURATION")]
     within: Option<SignedDuration>,
-    /// With --all: run those again that have passed
+    /// With --all: forget which trials have passed
     #[arg(long, requires = "all")]
     fresh: bool,
     /// Number of clusters at once; each keeps about one core busy

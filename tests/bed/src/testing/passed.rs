@@ -1,8 +1,9 @@
-//! Which trials have passed with the present sources of the plugin, so that `cargo bed test --all` continues where it stopped.
+//! Which trials have passed with which sources of the plugin, so that `cargo bed test --all` continues where it stopped.
 //!
-//! A whole run takes hours. The record is therefore a file of the repository, and another clone or machine continues it.
+//! A whole run takes hours. The record is therefore a file of the repository, and another clone or machine continues it. It outlasts
+//! changes of the sources: runs with a time limit would otherwise start from the top after each, and never reach the last trials.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -12,17 +13,33 @@ use anyhow::{Context, Result};
 use crate::cache::digest;
 
 /// Relative to the top of the repository.
-const RECORD: &str = "tests/bed/passed.txt";
+const RECORD: &str = "tests/bed/passed.tsv";
+const HEADING: &str =
+    "# Written by `cargo bed test --all`: a digest of the sources, and a trial that passed with them. The latest is last.";
 
-/// The record: a first line that identifies the sources, then one trial a line.
-pub struct Passed {
-    path: PathBuf,
-    heading: String,
+/// The latest result of a trial. What sorts first runs first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Standing {
+    /// It failed, or has never run.
+    #[default]
+    Open,
+    /// It passed with other sources; the lower the number, the longer ago.
+    Earlier(usize),
+    /// It passed with the present sources.
+    Present,
 }
 
+pub struct Passed {
+    path: PathBuf,
+    sources: String,
+}
+
+/// The digest of the sources, and the name of the trial.
+type Line = (String, String);
+
 impl Passed {
-    /// The record of the repository `top`. A change of `src/` or `Cargo.lock` empties it. A change of a trial does not, or correcting
-    /// one would discard the results of all others.
+    /// The record of the repository `top`. The sources are `src/` and `Cargo.lock`. The trials are not part of them, or correcting one
+    /// would outdate the results of all others.
     ///
     /// # Errors
     /// The sources cannot be read.
@@ -34,53 +51,53 @@ impl Passed {
             let content = fs::read(top.join(&file)).with_context(|| format!("{} cannot be read", file.display()))?;
             sources.extend([file.into_os_string().into_encoded_bytes(), content]);
         }
-        let heading =
-            format!("# Written by `cargo bed test --all`: trials that have passed with the sources {}", digest(sources));
-        Ok(Self { path: top.join(RECORD), heading })
+        Ok(Self { path: top.join(RECORD), sources: digest(sources) })
     }
 
+    /// The trials that are not [`Standing::Open`].
+    ///
     /// # Errors
     /// The record cannot be read or written.
-    pub fn names(&self) -> Result<BTreeSet<String>> {
-        self.change(|_| {})
+    pub fn standings(&self) -> Result<BTreeMap<String, Standing>> {
+        let standing = |(place, (sources, trial)): (usize, Line)| {
+            (trial, if sources == self.sources { Standing::Present } else { Standing::Earlier(place) })
+        };
+        Ok(self.change(|_| {})?.into_iter().enumerate().map(standing).collect())
     }
 
     /// Records the latest result of a trial.
     ///
     /// # Errors
-    /// As [`Self::names`].
+    /// As [`Self::standings`].
     pub fn set(&self, trial: &str, passed: bool) -> Result<()> {
-        self.change(|names| {
-            if passed {
-                names.insert(trial.to_owned());
-            } else {
-                names.remove(trial);
-            }
+        self.change(|lines| {
+            lines.retain(|(_, name)| name != trial);
+            lines.extend(passed.then(|| (self.sources.clone(), trial.to_owned())));
         })
         .map(drop)
     }
 
     /// # Errors
-    /// As [`Self::names`].
+    /// As [`Self::standings`].
     pub fn clear(&self) -> Result<()> {
-        self.change(BTreeSet::clear).map(drop)
+        self.change(Vec::clear).map(drop)
     }
 
     /// Under a lock: runs on several beds share the record.
-    fn change(&self, change: impl FnOnce(&mut BTreeSet<String>)) -> Result<BTreeSet<String>> {
+    fn change(&self, change: impl FnOnce(&mut Vec<Line>)) -> Result<Vec<Line>> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(&self.path);
         let mut file = file.with_context(|| format!("{} cannot be opened", self.path.display()))?;
         file.lock()?;
         let mut before = String::new();
         file.read_to_string(&mut before)?;
-        let mut lines = before.lines().map(str::to_owned);
-        let mut names = if lines.next().as_ref() == Some(&self.heading) { lines.collect() } else { BTreeSet::new() };
-        change(&mut names);
-        let after = names.iter().fold(format!("{}\n", self.heading), |text, name| text + name + "\n");
+        let fields = before.lines().filter_map(|line| line.split_once('\t'));
+        let mut lines = fields.map(|(sources, trial)| (sources.to_owned(), trial.to_owned())).collect();
+        change(&mut lines);
+        let after = lines.iter().fold(format!("{HEADING}\n"), |text, (sources, trial)| text + sources + "\t" + trial + "\n");
         file.rewind()?;
         file.write_all(after.as_bytes())?;
         file.set_len(after.len() as u64)?;
-        Ok(names)
+        Ok(lines)
     }
 }
 
@@ -112,8 +129,8 @@ mod tests {
         top
     }
 
-    fn names(top: &Path) -> Vec<String> {
-        Passed::open(top).unwrap().names().unwrap().into_iter().collect()
+    fn standings(top: &Path) -> Vec<(String, Standing)> {
+        Passed::open(top).unwrap().standings().unwrap().into_iter().collect()
     }
 
     #[test]
@@ -124,18 +141,39 @@ mod tests {
             passed.set(trial, result).unwrap();
         }
         fs::copy(first.path().join(RECORD), second.path().join(RECORD)).unwrap();
-        assert_eq!(names(second.path()), ["b", "c"]);
+        assert_eq!(standings(second.path()), [("b".into(), Standing::Present), ("c".into(), Standing::Present)]);
         passed.clear().unwrap();
-        assert!(names(first.path()).is_empty());
+        assert!(standings(first.path()).is_empty());
     }
 
     #[test]
-    fn only_a_change_of_the_plugin_empties_the_record() {
-        for (file, kept) in [("tests/bed/trial.rs", 1), ("src/.main.rs.swp", 1), ("src/observe/probe.sh", 0), ("Cargo.lock", 0)] {
+    fn only_a_change_of_the_plugin_outdates_a_result() {
+        let (present, earlier) = (Standing::Present, Standing::Earlier(0));
+        for (file, standing) in [
+            ("tests/bed/trial.rs", present),
+            ("src/.main.rs.swp", present),
+            ("src/observe/probe.sh", earlier),
+            ("Cargo.lock", earlier),
+        ] {
             let top = repository();
             Passed::open(top.path()).unwrap().set("a", true).unwrap();
             fs::write(top.path().join(file), "changed").unwrap();
-            assert_eq!(names(top.path()).len(), kept, "{file}");
+            assert_eq!(standings(top.path()), [("a".into(), standing)], "{file}");
         }
+    }
+
+    #[test]
+    fn after_each_change_the_trial_that_has_waited_longest_comes_first() {
+        let top = repository();
+        let mut order = String::new();
+        for change in 0..7 {
+            fs::write(top.path().join("src/main.rs"), change.to_string()).unwrap();
+            let passed = Passed::open(top.path()).unwrap();
+            let standings = passed.standings().unwrap();
+            let next = ["c", "a", "b"].into_iter().min_by_key(|trial| standings.get(*trial).copied().unwrap_or_default());
+            passed.set(next.unwrap(), true).unwrap();
+            order.extend(next);
+        }
+        assert_eq!(order, "cabcabc");
     }
 }

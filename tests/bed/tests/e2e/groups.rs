@@ -77,11 +77,9 @@ pub fn list(catalogue: Vec<Group>, arguments: &Arguments) -> ExitCode {
     libtest_mimic::run(arguments, trials).exit_code()
 }
 
-/// Runs all trials with at most `clusters` clusters at once.
+/// Runs all trials, in the order of their groups, with at most `clusters` clusters at once.
 pub fn run(run: Run, catalogue: Vec<Group>, clusters: usize, mut arguments: Arguments) -> ExitCode {
-    let (trials, mut queue) = begin(catalogue);
-    // Groups that need the bed to themselves come last, so that no other group waits for them.
-    queue.make_contiguous().sort_by_key(|work| work.alone);
+    let (trials, queue) = begin(catalogue);
     let queue = Arc::new(Mutex::new(queue));
     let (run, alone) = (Arc::new(run), Arc::new(RwLock::new(())));
     for _ in 0..clusters {

@@ -45,13 +45,13 @@ use bed::progress::Progress;
 use bed::testing::cluster::delete_leftovers;
 use bed::testing::faults::Faults;
 use bed::testing::ledger::Ledger;
-use bed::testing::passed::Passed;
+use bed::testing::passed::{Passed, Standing};
 use bed::testing::plugin::Plugin;
 use bed::testing::shape::Source;
 use jiff::SignedDuration;
 use libtest_mimic::Arguments;
 
-use groups::{Group, Run};
+use groups::{Group, Run, Scenario};
 
 /// Two cores carry two Galera clusters that start at once.
 const CLUSTERS: usize = 2;
@@ -79,10 +79,12 @@ fn main() -> ExitCode {
 
 fn run() -> Result<ExitCode> {
     let options = options(std::env::args())?;
-    let catalogue = groups::select(catalogue::catalogue(options.all), &options.filters, &options.harness);
+    let mut catalogue = groups::select(catalogue::catalogue(options.all), &options.filters, &options.harness);
     if options.harness.list {
         return Ok(groups::list(catalogue, &options.harness));
     }
+    // Groups that need the bed to themselves come last, so that no other group waits for them.
+    catalogue.sort_by_key(|group| group.alone);
     let passed = options.all.then(|| Passed::open(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."))).transpose()?;
     let catalogue = match &passed {
         // With a filter, trials run again even if they have passed.
@@ -109,16 +111,23 @@ fn run() -> Result<ExitCode> {
     Ok(groups::run(Run { bed, plugin, passed, until }, catalogue, options.clusters, options.harness))
 }
 
+/// The trials that have not passed with these sources, in the order of [`Standing`].
 fn not_passed(mut catalogue: Vec<Group>, passed: &Passed, fresh: bool) -> Result<Vec<Group>> {
     if fresh {
         passed.clear()?;
     }
-    let names = passed.names()?;
-    let count = |catalogue: &[Group]| catalogue.iter().map(|group| group.scenarios.len()).sum::<usize>();
-    let all = count(&catalogue);
-    catalogue.iter_mut().for_each(|group| group.scenarios.retain(|scenario| !names.contains(&scenario.name)));
+    let standings = passed.standings()?;
+    let standing = |scenario: &Scenario| standings.get(&scenario.name).copied().unwrap_or_default();
+    let all: Vec<Standing> = catalogue.iter().flat_map(|group| &group.scenarios).map(standing).collect();
+    let count = |wanted| all.iter().filter(|standing| **standing == wanted).count();
+    let (present, open) = (count(Standing::Present), count(Standing::Open));
+    let (all, earlier) = (all.len(), all.len() - present - open);
+    eprintln!(
+        "Of {all} trials, {present} have passed with these sources, {earlier} with earlier ones, and {open} have not passed."
+    );
+    catalogue.iter_mut().for_each(|group| group.scenarios.retain(|scenario| standing(scenario) != Standing::Present));
     catalogue.retain(|group| !group.scenarios.is_empty());
-    eprintln!("{} of {all} trials have passed with these sources; --fresh runs them again", all - count(&catalogue));
+    catalogue.sort_by_key(|group| group.scenarios.iter().map(standing).min());
     Ok(catalogue)
 }
 
