@@ -16,11 +16,15 @@ pub(super) fn of_set(scene: &Scene) -> String {
     format!("StatefulSet/{}", scene.seen.objects.stateful_set.name)
 }
 
-/// The newest recent event of an object (`KIND/NAME`) with one of these reasons.
+/// The recent events of an object (`KIND/NAME`).
+fn recent<'a>(scene: &Scene<'a>, object: &str) -> impl Iterator<Item = &'a Event> {
+    let (taken, events) = (scene.seen.taken, scene.seen.objects.events.known().ok().into_iter().flatten());
+    events.filter(move |event| event.object == object && event.last.is_some_and(|last| seconds(taken, last) < RECENT))
+}
+
+/// The newest of them for which `is` holds.
 fn newest<'a>(scene: &Scene<'a>, object: &str, is: impl Fn(&Event) -> bool) -> Option<&'a Event> {
-    let recent = |event: &&Event| event.last.is_some_and(|last| seconds(scene.seen.taken, last) < RECENT);
-    let events = scene.seen.objects.events.known().ok()?.iter();
-    events.filter(|event| event.object == object && is(event)).filter(recent).max_by_key(|event| event.last)
+    recent(scene, object).filter(|event| is(event)).max_by_key(|event| event.last)
 }
 
 /// Adds the newest event with one of these reasons.
@@ -75,7 +79,7 @@ fn killed<'a>(scene: &Scene<'a>, pod: &Pod, container: &Container) -> Option<(&'
 }
 
 /// The number of events of one pod is limited, so the one about the kill may be missing. It is likely if the run was ended from outside
-/// after such failures, and lasted as long as the startup probe allows.
+/// after such failures, and these were enough for the kubelet.
 fn likely_killed<'a>(scene: &Scene<'a>, pod: &Pod, container: &Container) -> Option<(&'static str, &'a Event)> {
     let end = container.last_end.as_ref().filter(|end| [137, 143].contains(&end.exit_code) || end.exit_code == 0)?;
     if end.reason == "OOMKilled" || container.restarts == 0 {
@@ -84,13 +88,26 @@ fn likely_killed<'a>(scene: &Scene<'a>, pod: &Pod, container: &Container) -> Opt
     let found = ["startup", "liveness"].into_iter().filter_map(|which| Some((which, failure(scene, pod, which)?)));
     let (which, event) = found.max_by_key(|(_, event)| event.last)?;
     let before_the_end = event.last.zip(end.at).is_some_and(|(last, at)| seconds(at, last) < RECENT);
-    (before_the_end && (which == "liveness" || ran_out_of_patience(scene, end))).then_some((which, event))
+    let enough = if which == "liveness" { reached_threshold(scene, pod) } else { ran_out_of_patience(scene, end) };
+    (before_the_end && enough).then_some((which, event))
+}
+
+/// A probe that "errored" could not be run, as in a container that has just died. The kubelet does not count it.
+fn is_failure(event: &Event, which: &str) -> bool {
+    event.reason == "Unhealthy" && event.message.to_ascii_lowercase().starts_with(&format!("{which} probe failed"))
 }
 
 /// The newest failure of this probe.
 fn failure<'a>(scene: &Scene<'a>, pod: &Pod, which: &str) -> Option<&'a Event> {
-    let failed = |event: &Event| event.reason == "Unhealthy" && event.message.to_ascii_lowercase().starts_with(which);
-    newest(scene, &format!("Pod/{}", pod.name), failed)
+    newest(scene, &format!("Pod/{}", pod.name), |event| is_failure(event, which))
+}
+
+/// Whether the liveness probe has failed `failureThreshold` times. It also fails once for a server that is killed by something else.
+fn reached_threshold(scene: &Scene, pod: &Pod) -> bool {
+    let object = format!("Pod/{}", pod.name);
+    let failures = recent(scene, &object).filter(|event| is_failure(event, "liveness"));
+    let count = failures.fold(0_u32, |count, event| count.saturating_add(event.count));
+    scene.seen.objects.stateful_set.layout.liveness_probe.as_ref().is_some_and(|probe| count >= probe.failures)
 }
 
 /// Whether this run lasted as long as its startup probe lets a server start.
@@ -109,8 +126,7 @@ pub(in crate::decide::verdict) fn liveness_fails(scene: &Scene, ordinal: Ordinal
         let age = event.last.map(|last| seconds(scene.seen.taken, last));
         age.zip(super::age(scene, ordinal)).is_some_and(|(age, running)| age <= running)
     };
-    let fails = |event: &Event| event.reason == "Unhealthy" && event.message.starts_with("Liveness probe");
-    newest(scene, &object, |event| fails(event) && of_this_run(event)).is_some()
+    newest(scene, &object, |event| is_failure(event, "liveness") && of_this_run(event)).is_some()
 }
 
 /// A pod that is scheduled, but whose volume is not attached or mounted.

@@ -52,6 +52,26 @@ fn the_event_of_the_kubelet_is_the_best_evidence_of_a_probe_that_kills() {
     assert_eq!(told(&seen), None);
 }
 
+/// Each event counts three times.
+#[test]
+fn a_liveness_probe_is_blamed_for_a_kill_only_after_enough_failures() {
+    let (refused, slow) = ("Liveness probe failed: ERROR 2002", "Liveness probe failed: command timed out");
+    let errored = "Liveness probe errored and resulted in unknown state: rpc error: code = NotFound desc = failed to exec";
+    for (messages, failures, expected) in
+        [(&[refused][..], 3, true), (&[refused], 6, false), (&[refused, slow], 6, true), (&[errored], 3, false)]
+    {
+        let mut seen = healthy_galera();
+        crash(&mut seen, 2, "Error", 137);
+        let probe = Probe { initial_delay: 0, period: 10, failures, handler: Handler::Exec("healthcheck.sh".into()) };
+        seen.objects.stateful_set.layout.liveness_probe = Some(probe);
+        for message in messages {
+            event(&mut seen, "Pod/db-2", "Unhealthy", message, 31);
+        }
+        let told = verdict(&seen).findings.iter().any(|finding| finding.rule == &rule::PROBE_KILLS);
+        assert_eq!(told, expected, "{messages:?}, threshold {failures}");
+    }
+}
+
 pub(super) fn cases() -> Vec<Case> {
     vec![
         Case {
