@@ -286,3 +286,24 @@ async fn a_missing_backup_and_a_failed_schedule_are_unhealthy() {
     world.lock().denied.insert("list cronjobs");
     assert_eq!(ended(&server, &show).await.exit, 4);
 }
+
+/// Like crun, this starts the script as a member of another process's group.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_backup_ends_when_its_client_dies() {
+    use std::io::{BufRead as _, BufReader, Read as _};
+    use std::process::{Command, Stdio};
+
+    let (common, send) = (include_str!("../src/carry_out/common.sh"), include_str!("../src/carry_out/backup/send.sh"));
+    let backup = "backup() { sh -c 'echo started >&2; sleep 30; echo survived >&2'; }";
+    let script = format!("{common}\n{send}\n{backup}\npacker=gzip to=''\nsend backup");
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &script]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut shell = shell.spawn().unwrap();
+    let (mut stderr, mut said) = (BufReader::new(shell.stderr.take().unwrap()), String::new());
+    stderr.read_line(&mut said).unwrap();
+    drop(shell.stdin.take());
+    stderr.read_to_string(&mut said).unwrap();
+    assert!(said.starts_with("started") && !said.contains("survived"), "{said}");
+    assert_eq!(shell.wait().unwrap().code(), Some(1));
+}

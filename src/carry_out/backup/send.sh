@@ -2,13 +2,32 @@
 # address for socat; if empty, the backup is printed), position (the options that add the GTID position to a dump, or empty), packer (the
 # program that compresses; if empty, zstd or else gzip).
 
-# Waits for the line by which the client confirms that everything has arrived. If the client dies, stdin is closed, and this ends the whole
-# process group: a backup that no client receives would keep its locks. It has no output open, so that the exec can end before it.
+# Waits for the line by which the client confirms that everything has arrived. If the client dies, stdin is closed, and this ends all
+# processes: a backup that no client receives would keep its locks. It has no output open, so that the exec can end before it.
 await_client() {
   trap 'exit 1' TERM
   exec 7<&0
-  { IFS= read -r received <&7 || kill -TERM "-$$"; } >/dev/null 2>&1 4>&- 5>&- &
+  { IFS= read -r received <&7 || end_all; } >/dev/null 2>&1 4>&- 5>&- &
   awaits=$!
+}
+
+# Ends this script and its descendants. Not by process group: runc makes the command of an exec the leader of one, but crun does not.
+end_all() {
+  trap '' TERM
+  family=" $$ " grew=yes
+  while [ -n "$grew" ]; do
+    grew=''
+    for process in /proc/[0-9]*; do
+      read -r stat <"$process/stat" || continue
+      # After the name, which may contain blanks: the state, and the parent.
+      set -- ${stat##*) }
+      case $family in
+        *" ${process#/proc/} "*) ;;
+        *" $2 "*) family="$family${process#/proc/} " grew=yes ;;
+      esac
+    done
+  done
+  kill -TERM $family
 }
 
 # Sends the output of the command "$@". The command writes `made:` and its exit code to descriptor 3, and details of the backup to 5.
