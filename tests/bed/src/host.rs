@@ -17,9 +17,10 @@ use crate::progress::Progress;
 pub type Need = (&'static str, &'static str);
 
 /// What a running bed needs.
-const NEEDS: [Need; 17] = [
+const NEEDS: [Need; 18] = [
     ("containerd", "containerd"),
     ("crun", "crun"),
+    ("runc", "runc"),
     ("/usr/lib/cni/bridge", "containernetworking-plugins"),
     ("/usr/lib/cni/portmap", "containernetworking-plugins"),
     ("etcd", "etcd-server"),

@@ -13,15 +13,16 @@ pub(super) const KUBELET_HEALTH_PORT: u16 = 10248;
 pub(super) fn files(node: &NodeLayout, reserved_memory: u64) -> Vec<(&'static str, String)> {
     vec![
         ("resolv.conf", String::new()),
-        ("containerd.toml", containerd()),
+        ("containerd.toml", containerd(node)),
         ("cni/10-bed.conflist", cni(node)),
         ("kubelet.yaml", kubelet(node, reserved_memory)),
         ("proxy.yaml", proxy(node)),
     ]
 }
 
-fn containerd() -> String {
-    // crun: every probe of every pod is an exec, for which runc needs several times the CPU time.
+fn containerd(node: &NodeLayout) -> String {
+    // Clusters use both runtimes, and an exec behaves differently in them. crun needs less CPU time for the probes.
+    let runtime = if node.number() == 3 { "runc" } else { "crun" };
     // restrict_oom_score_adj: without CAP_SYS_RESOURCE a sandbox cannot be given its score, and would not start.
     format!(
         r#"version = 2
@@ -44,7 +45,7 @@ disabled_plugins = ["io.containerd.snapshotter.v1.btrfs", "io.containerd.snapsho
     [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
       runtime_type = "io.containerd.runc.v2"
       [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
-        BinaryName = "crun"
+        BinaryName = "{runtime}"
         SystemdCgroup = false
 "#
     )
