@@ -239,9 +239,10 @@ impl Cluster {
     /// The cluster is not healthy within `limit`; the error names the last problem.
     pub fn wait_healthy(&self, limit: Duration) -> Result<Duration> {
         wait_until(&format!("{} is healthy", self.namespace), limit, || {
-            self.look()?;
+            let first = self.look();
+            // Also after a failed check: a cluster that starts needs the CPU time.
             std::thread::sleep(Duration::from_millis(700));
-            self.look()
+            first.and_then(|()| self.look())
         })
     }
 

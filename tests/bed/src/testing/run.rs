@@ -82,8 +82,7 @@ pub fn wait_until(what: &str, limit: Duration, mut is_so: impl FnMut() -> Result
         if started.elapsed() >= limit {
             return Err(why.context(format!("{what}: not so after {limit:?}")));
         }
-        // What takes long is asked less often: each check costs the servers CPU time.
-        thread::sleep((started.elapsed() / 10).clamp(Duration::from_millis(300), Duration::from_millis(1500)));
+        thread::sleep(Duration::from_millis(300));
     }
 }
 

@@ -4,7 +4,7 @@ use std::process::{Child, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use bed::testing::oracle;
 use bed::testing::reliability::Record;
 use bed::testing::run::{Ended, wait_until};
@@ -12,21 +12,23 @@ use bed::testing::writers::{Acknowledged, Target, Writers};
 use serde_json::Value;
 
 use crate::stage::{SOON, Stage};
+use crate::upgrade::PATIENT;
 
 /// Long enough for a complete stop or start on a busy machine, after a check that the heartbeat of a dead holder stands still.
 const LONG: Duration = Duration::from_secs(400);
 
+const MIDDLE: &str = "it is in the middle";
 const WRITERS: usize = 3;
 
 /// Stopped under load and started again: every acknowledged row is there.
 pub fn stop_and_start(stage: &Stage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
-        let (took, stopped) = timed(|| done(stage, &["stop", "db", "--yes"], 0))?;
+        let (took, stopped) = timed(|| done(stage, &["stop", "db", "--yes", PATIENT], 0))?;
         ensure!(says(&stopped, "db-0 stopped last"), "{}", told(&stopped));
         eprintln!("         stopped in {took:.1} s");
         ensure!(pods(stage)?.is_empty(), "pods are left");
-        let (took, started) = timed(|| done(stage, &["start", "db", "--yes"], 0))?;
+        let (took, started) = timed(|| done(stage, &["start", "db", "--yes", PATIENT], 0))?;
         ensure!(says(&started, "with the same state UUID as before"), "{}", told(&started));
         eprintln!("         started in {took:.1} s");
         Ok(())
@@ -46,15 +48,15 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
 pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
-        kill_when(stage, &["stop", "db", "--yes"], |set, _| set["spec"]["replicas"] == 1)?;
-        let busy = done(stage, &["stop", "db", "--yes"], 5)?;
+        kill_when(stage, &["stop", "db", "--yes", PATIENT], |set, _| set["spec"]["replicas"] == 1)?;
+        let busy = done(stage, &["stop", "db", "--yes", PATIENT], 5)?;
         ensure!(says(&busy, "MDB701"), "{}", told(&busy));
-        done(stage, &["operation", "resume", "db", "--yes"], 0)?;
+        done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
         let bootstrapped = |_: &Value, pods: &[String]| pods.iter().any(|pod| pod == "db-0-bootstrap");
-        kill_when(stage, &["start", "db", "--yes"], bootstrapped)?;
-        let back = done(stage, &["operation", "abort", "db", "--yes"], 5)?;
+        kill_when(stage, &["start", "db", "--yes", PATIENT], bootstrapped)?;
+        let back = done(stage, &["operation", "abort", "db", "--yes", PATIENT], 5)?;
         ensure!(says(&back, "MDB718"), "{}", told(&back));
-        done(stage, &["operation", "resume", "db", "--yes"], 0).map(drop)
+        done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0).map(drop)
     })?;
     whole(stage, &acknowledged)?;
     let fault = "the plugin is killed in the middle of `stop`, and of `start`";
@@ -65,8 +67,8 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
 pub fn killed_and_taken_back(stage: &Stage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
-        kill_when(stage, &["stop", "db", "--yes"], |set, _| set["spec"]["replicas"] == 1)?;
-        let back = done(stage, &["operation", "abort", "db", "--yes"], 0)?;
+        kill_when(stage, &["stop", "db", "--yes", PATIENT], |set, _| set["spec"]["replicas"] == 1)?;
+        let back = done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
         ensure!(says(&back, "was reverted"), "{}", told(&back));
         Ok(())
     })?;
@@ -78,16 +80,16 @@ pub fn killed_and_taken_back(stage: &Stage) -> Result<()> {
 /// The plugin is frozen until another one has taken over and finished; when it continues, it changes nothing more.
 pub fn asleep_and_taken_over(stage: &Stage) -> Result<()> {
     let began = Instant::now();
-    let mut sleeper = begin(stage, &["stop", "db", "--yes"])?;
+    let mut sleeper = begin(stage, &["stop", "db", "--yes", PATIENT])?;
     until(stage, |set, _| set["spec"]["replicas"] == 1)?;
     signal(&sleeper, "STOP")?;
-    done(stage, &["operation", "resume", "db", "--yes"], 0)?;
+    done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
     let before = generation(stage)?;
     signal(&sleeper, "CONT")?;
     let exit = sleeper.wait()?;
     ensure!(exit.code() == Some(5), "the frozen plugin ended with {exit}");
     ensure!(generation(stage)? == before, "it has changed the set");
-    done(stage, &["start", "db", "--yes"], 0)?;
+    done(stage, &["start", "db", "--yes", PATIENT], 0)?;
     whole(stage, &Acknowledged::default())?;
     let fault = "the plugin sleeps (SIGSTOP) until another one has taken over, and wakes up";
     record(stage, fault, "the other finished; the one that slept changed nothing more", began.elapsed(), &Acknowledged::default())
@@ -96,11 +98,11 @@ pub fn asleep_and_taken_over(stage: &Stage) -> Result<()> {
 /// Two operations begin at once: one runs, the other is refused with the name of the first.
 pub fn two_at_once(stage: &Stage) -> Result<()> {
     let began = Instant::now();
-    let mut one = begin(stage, &["stop", "db", "--yes"])?;
-    let mut other = begin(stage, &["stop", "db", "--yes"])?;
+    let mut one = begin(stage, &["stop", "db", "--yes", PATIENT])?;
+    let mut other = begin(stage, &["stop", "db", "--yes", PATIENT])?;
     let exits = [one.wait()?.code(), other.wait()?.code()];
     ensure!(exits == [Some(0), Some(5)] || exits == [Some(5), Some(0)], "{exits:?}");
-    done(stage, &["start", "db", "--yes"], 0)?;
+    done(stage, &["start", "db", "--yes", PATIENT], 0)?;
     whole(stage, &Acknowledged::default())?;
     let did = "one stopped the cluster, the other was told who";
     record(stage, "none: two begin `stop` at once", did, began.elapsed(), &Acknowledged::default())
@@ -172,21 +174,32 @@ pub fn begin(stage: &Stage, args: &[&str]) -> Result<Child> {
 
 /// Starts the plugin, and kills it as soon as `is_so` holds.
 pub fn kill_when(stage: &Stage, args: &[&str], is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
-    let mut plugin = begin(stage, args)?;
-    until(stage, is_so)?;
+    kill_at(begin(stage, args)?, MIDDLE, || holds(stage, &is_so))
+}
+
+/// Kills a running plugin as soon as `is_so` succeeds. Fails at once if the plugin ends before.
+pub fn kill_at(mut plugin: Child, what: &str, mut is_so: impl FnMut() -> Result<()>) -> Result<()> {
+    let mut ended = None;
+    let reached = wait_until(what, LONG, || {
+        is_so().or_else(|why| {
+            ended = plugin.try_wait()?.map(|status| anyhow!("{what}: not so when the plugin ended ({status}): {why:#}"));
+            ended.as_ref().map(drop).ok_or(why)
+        })
+    });
     plugin.kill()?;
     plugin.wait()?;
-    Ok(())
+    ended.map_or_else(|| reached.map(drop), Err)
 }
 
 /// Waits until `is_so` holds for the set and its pods.
 pub fn until(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
-    wait_until("it is in the middle", LONG, || {
-        let (set, pods) = (set(stage)?, pods(stage)?);
-        ensure!(is_so(&set, &pods), "replicas {}, pods {pods:?}", set["spec"]["replicas"]);
-        Ok(())
-    })
-    .map(drop)
+    wait_until(MIDDLE, LONG, || holds(stage, &is_so)).map(drop)
+}
+
+fn holds(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
+    let (set, pods) = (set(stage)?, pods(stage)?);
+    ensure!(is_so(&set, &pods), "replicas {}, pods {pods:?}", set["spec"]["replicas"]);
+    Ok(())
 }
 
 fn signal(child: &Child, name: &str) -> Result<()> {

@@ -241,7 +241,7 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
         kill_when(stage, &["rebuild", "db-2", "-y"], "the data is marked", || {
             let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
             let current: Value = serde_json::from_str(journal["data"]["current"].as_str().context("nothing is begun")?)?;
-            ensure!(current["task"]["rebuild"]["reset"] == true, "not yet");
+            ensure!(current["memo"]["rebuild"]["reset"] == true, "not yet");
             Ok(())
         })?;
         ensure!(stage.cluster.pod(2)?.uid == uid, "it was killed too late");
@@ -260,13 +260,10 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
 }
 
 /// Starts the plugin, and kills it as soon as `is_so` succeeds.
-pub fn kill_when(stage: &Stage, args: &[&str], what: &str, mut is_so: impl FnMut() -> Result<()>) -> Result<()> {
+pub fn kill_when(stage: &Stage, args: &[&str], what: &str, is_so: impl FnMut() -> Result<()>) -> Result<()> {
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
-    let mut plugin = stage.plugin.command(&args).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-    let reached = wait_until(what, LIMIT, &mut is_so);
-    plugin.kill()?;
-    plugin.wait()?;
-    reached.map(drop)
+    let plugin = stage.plugin.command(&args).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+    crate::operations::kill_at(plugin, what, is_so)
 }
 
 /// Row 9: the node with the volume is lost. The member is rebuilt on another node.

@@ -179,19 +179,10 @@ fn from_zero(stage: &Stage) -> Result<super::Recover> {
 /// component, and the set is scaled down again: it looks as before, but the recorded positions are outdated.
 pub fn scaled_and_back(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
-        // The bootstrap node's position is written first, and takes some seconds.
-        let since = std::cell::Cell::new(None);
+        // Helper pods have to start before anything is written, which takes some seconds.
         let elected = |_: &Value, _: &[String]| {
-            if since.get().is_some_and(|since: Instant| since.elapsed() > Duration::from_secs(7)) {
-                return true;
-            }
             let journal = stage.cluster.get("configmap/kubectl-mariadb.db").map(|journal| journal["data"]["current"].to_string());
-            if since.get().is_none()
-                && journal.is_ok_and(|journal| journal.replace('\\', "").contains("\"safeToBootstrap\":true"))
-            {
-                since.set(Some(Instant::now()));
-            }
-            false
+            journal.is_ok_and(|journal| journal.replace('\\', "").contains("\"safeToBootstrap\":true"))
         };
         let args = [&RECOVER[..], &["db", "--pod-timeout=15s"]].concat();
         crate::operations::kill_when(stage, &args, elected)?;

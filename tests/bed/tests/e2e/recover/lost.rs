@@ -37,8 +37,11 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
         }
         Ok(())
     })?;
-    // Their `gvwstate.dat` stays: it tells them from members that wait for an SST.
-    stage.faults.kill_servers(&cluster.pods()?)?;
+    // Their `gvwstate.dat` stays: it tells them from members that wait for an SST. With it they would form a cluster with the zero
+    // UUID within seconds (MDB207), so db-2 is partitioned from the others until its pod is replaced.
+    let pods = cluster.pods()?;
+    let _partition = stage.faults.partition(&[&pods[0], &pods[1]], &[&pods[2]])?;
+    stage.faults.kill_servers(&pods)?;
     ensure!(changing.join().is_ok_and(|changed| changed.is_err()), "the table was changed before the servers were killed");
     let recovered = run(stage, &RECOVER)?;
     recovered.ended(0, "done")?;
