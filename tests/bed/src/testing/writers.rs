@@ -24,12 +24,9 @@ const PREPARED: Duration = Duration::from_secs(30);
 const AFTER_ERROR: Duration = Duration::from_millis(200);
 /// The same where it only has to find the server that accepts writes.
 const SEARCHING: Duration = Duration::from_millis(5);
-/// The same once no writer has had an acknowledgement for [`LONG_OUTAGE`].
-const AFTER_OUTAGE: Duration = Duration::from_secs(1);
-const LONG_OUTAGE: Duration = Duration::from_secs(15);
 
-/// How long writers keep the pace at which they start. A fault that follows their start meets them at that pace.
-const BURST: Duration = Duration::from_secs(3);
+/// How long writers keep the pace at which they start. Longer than the 3 s after which most trials cause their fault.
+const BURST: Duration = Duration::from_secs(5);
 /// Their rest after each row from then on. It leaves CPU time for the other clusters of a run.
 const REST: Duration = Duration::from_millis(200);
 
@@ -157,16 +154,16 @@ struct Own {
 }
 
 impl Writers {
-    /// Starts `count` writers that write as fast as the database allows for three seconds, and then up to five rows a second each;
+    /// Starts `count` writers that write as fast as the database allows for five seconds, and then up to five rows a second each;
     /// `log` gets a line `w<writer> <id>` per acknowledged row.
     ///
     /// # Errors
     /// The log or the tables cannot be made.
     pub fn start(cluster: &Cluster, target: &Target, count: usize, log: &Path) -> Result<Self> {
-        Self::paced(cluster, target, count, Rest { first: Duration::ZERO, later: REST }, log)
+        Self::resting(cluster, target, count, Duration::ZERO, log)
     }
 
-    /// The same with this rest after each row of the first three seconds. A replica with one thread falls far behind writers that do not
+    /// The same with this rest after each row of the first five seconds. A replica with one thread falls far behind writers that do not
     /// rest.
     ///
     /// # Errors
@@ -292,9 +289,7 @@ impl Writer {
                     own.last_error = Some(format!("{why:#}"));
                     server = None;
                     attempt += 1;
-                    // During a long outage, each attempt costs the API server a list of pods.
-                    let outage = self.pace.lock().expect("no writer dies holding the pace").last.elapsed();
-                    thread::sleep(if outage > LONG_OUTAGE { AFTER_OUTAGE } else { pause });
+                    thread::sleep(pause);
                 }
             }
         }
