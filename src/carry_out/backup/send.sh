@@ -2,8 +2,8 @@
 # address for socat; if empty, the backup is printed), position (the options that add the GTID position to a dump, or empty), packer (the
 # program that compresses; if empty, zstd or else gzip).
 
-# Waits for the line by which the client confirms that everything has arrived. If the client dies, stdin is closed, and this ends all
-# processes: a backup that no client receives would keep its locks. It has no output open, so that the exec can end before it.
+# Waits for the line by which the client confirms that everything has arrived. If the client dies, stdin is closed, and this ends the
+# script: a backup that no client receives would keep its locks. It has no output open, so that the exec can end before it.
 await_client() {
   trap 'exit 1' TERM
   exec 7<&0

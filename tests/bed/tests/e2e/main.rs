@@ -83,7 +83,7 @@ fn run() -> Result<ExitCode> {
     if options.harness.list {
         return Ok(groups::list(catalogue, &options.harness));
     }
-    // Groups that need the bed to themselves come last, so that no other group waits for them.
+    // Groups that need the bed to themselves come last among equals, so that fewer groups wait for them.
     catalogue.sort_by_key(|group| group.alone);
     let passed = options.all.then(|| Passed::open(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."))).transpose()?;
     let catalogue = match &passed {

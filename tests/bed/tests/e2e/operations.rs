@@ -4,7 +4,7 @@ use std::process::{Child, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
 use bed::testing::reliability::Record;
 use bed::testing::run::{Ended, wait_until};
@@ -179,16 +179,16 @@ pub fn kill_when(stage: &Stage, args: &[&str], is_so: impl Fn(&Value, &[String])
 
 /// Kills a running plugin as soon as `is_so` succeeds. Fails at once if the plugin ends before.
 pub fn kill_at(mut plugin: Child, what: &str, mut is_so: impl FnMut() -> Result<()>) -> Result<()> {
-    let mut ended = None;
-    let reached = wait_until(what, LONG, || {
-        is_so().or_else(|why| {
-            ended = plugin.try_wait()?.map(|status| anyhow!("{what}: not so when the plugin ended ({status}): {why:#}"));
-            ended.as_ref().map(drop).ok_or(why)
-        })
+    let mut reached = Ok(());
+    let waited = wait_until(what, LONG, || {
+        reached = is_so();
+        ensure!(reached.is_ok() || plugin.try_wait()?.is_some(), "the plugin still runs");
+        Ok(())
     });
     plugin.kill()?;
-    plugin.wait()?;
-    ended.map_or_else(|| reached.map(drop), Err)
+    let status = plugin.wait()?;
+    reached.with_context(|| format!("{what}: not so when the plugin ended ({status})"))?;
+    waited.map(drop)
 }
 
 /// Waits until `is_so` holds for the set and its pods.

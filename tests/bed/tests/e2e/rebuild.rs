@@ -1,6 +1,5 @@
 //! `rebuild` while writers write: one member gets an SST, the others keep running, and every acknowledged row is there.
 
-use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -16,8 +15,10 @@ use mysql::prelude::Queryable;
 use serde_json::Value;
 
 use crate::grastate::nothing_left;
+use crate::operations::{begin, kill_at};
 use crate::stage::{Expected, SOON, Stage};
 use crate::status::galera;
+use crate::upgrade::PATIENT;
 
 /// An SST to a small member, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(400);
@@ -261,9 +262,7 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
 
 /// Starts the plugin, and kills it as soon as `is_so` succeeds.
 pub fn kill_when(stage: &Stage, args: &[&str], what: &str, is_so: impl FnMut() -> Result<()>) -> Result<()> {
-    let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
-    let plugin = stage.plugin.command(&args).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-    crate::operations::kill_at(plugin, what, is_so)
+    kill_at(begin(stage, &[args, &[PATIENT]].concat())?, what, is_so)
 }
 
 /// Row 9: the node with the volume is lost. The member is rebuilt on another node.

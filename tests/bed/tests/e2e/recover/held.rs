@@ -175,7 +175,7 @@ fn from_zero(stage: &Stage) -> Result<super::Recover> {
     Ok(recovered)
 }
 
-/// The plugin is killed when it has recorded the bootstrap node. A user scales the set up, its servers start and find no primary
+/// The plugin is killed when it has recorded the bootstrap node. A user scales the set up, its first server starts and finds no primary
 /// component, and the set is scaled down again: it looks as before, but the recorded positions are outdated.
 pub fn scaled_and_back(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
@@ -188,12 +188,10 @@ pub fn scaled_and_back(stage: &Stage) -> Result<()> {
         crate::operations::kill_when(stage, &args, elected)?;
         ensure!(bootstrap_node(&pods(stage)?).is_none(), "it was not killed in time");
         scaled(stage, 3)?;
-        wait_until("each of them has tried to start", SOON * 3, || {
-            let tried = stage.cluster.pods()?;
-            ensure!(
-                tried.len() == 3 && tried.iter().all(|pod| pod.restarts > 0 || pod.container.contains("running")),
-                "{tried:?}"
-            );
+        // The StatefulSet creates no further pod while the first is not ready.
+        wait_until("db-0 has tried to start", SOON * 3, || {
+            let tried = stage.cluster.pod(0)?;
+            ensure!(tried.restarts > 0 || tried.container.contains("running"), "{tried:?}");
             Ok(())
         })?;
         thread::sleep(Duration::from_secs(20));
