@@ -183,6 +183,15 @@ impl Replacing {
         steps.into_iter().filter(|(after, _)| reached < *after).map(|(_, step)| step).collect()
     }
 
+    /// Every step from the range `now` to the running cluster.
+    fn starting(&self, seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
+        let is_kind_known = self.roles.is_galera
+            || self.accounts.is_some()
+            || self.reached >= Reached::Read
+            || manager::declared_mode(seen).is_some();
+        if is_kind_known { self.roles.forecast(seen, memo, now) } else { self.roles.forecast_for_any_kind(seen, memo, now) }
+    }
+
     /// The steps after the start.
     fn finishing(&self, seen: &Snapshot, memo: &Memo) -> Vec<Step> {
         let ordinal = self.roles.primary(seen).unwrap_or(Ordinal(memo.range.start));
@@ -277,8 +286,7 @@ impl Procedure for Replacing {
             return Ok(wait(format!("{} is stopping", pod.name), LEAVE));
         }
         let steps =
-            [before, self.replacing(seen, memo), self.roles.forecast(seen, memo, now.with(0)), self.finishing(seen, memo)]
-                .concat();
+            [before, self.replacing(seen, memo), self.starting(seen, memo, now.with(0)), self.finishing(seen, memo)].concat();
         Ok(Decision::Go(Plan { steps, notes: self.notes(), ..Plan::default() }))
     }
 

@@ -52,21 +52,32 @@ impl FormerRoles {
 
     /// Every step from the range `now` to the running cluster.
     pub(super) fn forecast(&self, seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
-        let mut steps = Vec::new();
-        if self.is_galera {
-            let bootstrap_node = BootstrapNode { ordinal: Ordinal(memo.range.start), state_uuid: self.state_uuid };
-            let say = format!(
-                "use {} as the bootstrap node, with a new state UUID: other members take an SST",
-                seen.pod_name(bootstrap_node.ordinal)
-            );
-            steps.extend(memo.bootstrap_node.is_none().then(|| Step::new(START, say, Action::Elect { bootstrap_node })));
-            steps.extend(bootstrapping(seen, &without_files(memo), bootstrap_node, now));
-        } else {
-            let say = "start all servers, and make the primary writable when all replicas follow it";
-            steps.push(Step { undo: None, ..Step::range(START, say, now, memo.range) });
+        let steps = if self.is_galera { self.bootstrap(seen, memo, now) } else { vec![start_all(memo, now)] };
+        [steps, restoring_fields(seen, memo)].concat()
+    }
+
+    /// The same before the state files show whether this is a Galera cluster. The user confirms the steps of both kinds, so that the
+    /// restore does not stop halfway for another confirmation.
+    pub(super) fn forecast_for_any_kind(&self, seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
+        let mut steps = self.bootstrap(seen, memo, now);
+        for step in &mut steps {
+            step.say = if Self::starts(step) {
+                format!("{}; or, if the state files are those of Galera, {}", start_all(memo, now).say, step.say)
+            } else {
+                format!("only with Galera: {}", step.say)
+            };
         }
-        steps.extend(restoring_fields(seen, memo));
-        steps
+        [steps, restoring_fields(seen, memo)].concat()
+    }
+
+    fn bootstrap(&self, seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
+        let bootstrap_node = BootstrapNode { ordinal: Ordinal(memo.range.start), state_uuid: self.state_uuid };
+        let say = format!(
+            "use {} as the bootstrap node, with a new state UUID: other members take an SST",
+            seen.pod_name(bootstrap_node.ordinal)
+        );
+        let elect = memo.bootstrap_node.is_none().then(|| Step::new(START, say, Action::Elect { bootstrap_node }));
+        elect.into_iter().chain(bootstrapping(seen, &without_files(memo), bootstrap_node, now)).collect()
     }
 
     /// What to do from the first of these steps on.
@@ -140,6 +151,12 @@ impl FormerRoles {
         let all_follow = replicas().all(|ordinal| server(seen, ordinal).is_some() && lead_to(seen, primary).is_ok());
         (source.read_only && all_follow).then(|| make_writable(seen, primary))
     }
+}
+
+/// The start of servers without Galera.
+fn start_all(memo: &Memo, now: Range) -> Step {
+    let say = "start all servers, and make the primary writable when all replicas follow it";
+    Step { undo: None, ..Step::range(START, say, now, memo.range) }
 }
 
 /// The last steps, as they will be when `whenScaled` is Retain.

@@ -1,6 +1,7 @@
 use super::*;
+use crate::model::fact::Fact;
 use crate::model::folders::FolderContents;
-use crate::model::testing::{backup, healthy_galera, healthy_replication, noon, server_of, silence};
+use crate::model::testing::{backup, fixture, galera, healthy_galera, healthy_replication, noon, server_of, silence, single};
 
 fn begun(seen: &Snapshot) -> Result<(Memo, Replacing), String> {
     let point = RestorePoint { place: "pvc/backups/monday".to_owned(), backup: backup(), until: None };
@@ -35,6 +36,34 @@ fn the_backup_is_proven_before_the_stop_and_the_old_data_is_archived_before_it_i
         assert!(places.is_sorted(), "{places:?}");
         assert_eq!(steps.iter().position(|step| step.no_return), Some(places[if own.is_galera() { 2 } else { 4 }]));
         assert!(Plan { steps, ..Plan::default() }.discards_data());
+    }
+}
+
+#[test]
+fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
+    let lone_galera = galera(&[fixture!("galera-10.11/healthy-n1-status.tsv")]);
+    for (mut seen, is_galera) in
+        [(healthy_galera(), true), (lone_galera, true), (healthy_replication(), false), (single(), false)]
+    {
+        let files = seen.members.iter().map(|(ordinal, member)| (*ordinal, member.files.known().unwrap().clone())).collect();
+        let down = Why::NotRunning("CrashLoopBackOff".to_owned());
+        for member in seen.members.values_mut() {
+            (member.server, member.files) = (Fact::Unknown(down.clone()), Fact::Unknown(down.clone()));
+        }
+        seen.objects.stateful_set.layout.galera_signs.clear();
+        let (mut memo, mut own) = begun(&seen).unwrap();
+        assert!(!own.is_galera());
+        let confirmed = Plan { steps: steps(&own, &seen, &memo), ..Plan::default() };
+
+        seen.members.clear();
+        seen.objects.stateful_set.replicas = 0;
+        (memo.ranges, memo.recovery.generation) = (vec![memo.range.with(0)], Some(seen.objects.stateful_set.generation));
+        own.learns_files(&files);
+        assert_eq!(own.is_galera(), is_galera);
+        let known = Plan { steps: steps(&own, &seen, &memo), ..Plan::default() };
+        assert_eq!(known.steps[0].id, "archive the data");
+        assert!(known.is_within(&confirmed), "{known:#?}");
+        assert!(known.steps.iter().all(|step| !step.say.contains("Galera")), "{known:#?}");
     }
 }
 
