@@ -133,7 +133,10 @@ pub fn outstayed(stage: &Stage) -> Result<()> {
     let grace = |seconds: u32| {
         let patch = serde_json::json!({"spec": {"template": {"spec": {"terminationGracePeriodSeconds": seconds}}}}).to_string();
         stage.cluster.kubectl(&["patch", "statefulset", "db", "-p", &patch])?;
-        stage.cluster.kubectl(&["rollout", "status", "statefulset/db", "--timeout=300s"])?;
+        until(stage, |set, _| {
+            let status = &set["status"];
+            status["observedGeneration"] == set["metadata"]["generation"] && status["currentRevision"] == status["updateRevision"]
+        })?;
         stage.cluster.wait_healthy(SOON * 2).map(drop)
     };
     grace(1)?;

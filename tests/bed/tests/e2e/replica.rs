@@ -155,7 +155,8 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
     let writers = Writers::resting(cluster, &clients, 3, Duration::from_millis(40), &stage.folder.join("acknowledged"))?;
     std::thread::sleep(Duration::from_secs(2));
     cluster.kubectl(&["patch", "mariadb", "db", "--type=merge", "-p", &change.to_string()])?;
-    wait_until("the primary is read-only", SOON, || {
+    // In an update, the operator replaces the pods of the replicas first.
+    wait_until("the primary is read-only", 3 * SOON, || {
         ensure!(cluster.sql(leader, "SELECT @@read_only")? != "0", "it is writable");
         Ok(())
     })?;

@@ -188,6 +188,10 @@ pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
     whole(stage, &written, 0)?;
     led_by(stage, 0)?;
     tell(&written);
+    if !went_back {
+        // The next trial expects the newest version.
+        done(stage, &upgrade, 0)?;
+    }
     let taken_back = if went_back {
         "`operation abort` gave the role back to db-1; killed again, `operation resume` finished it"
     } else {
