@@ -117,6 +117,14 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
         ensure!(ended.code == Some(0), "{}", told(&ended));
     }
     stage.faults.kill_servers(&cluster.pods()?)?;
+    if matches!(cluster.shape.source, Source::Plain(_)) {
+        // No file can be read in a container that waits for its restart, so nothing shows the kind of cluster.
+        wait_until("every container waits for its restart", 3 * SOON, || {
+            let pods = cluster.pods()?;
+            ensure!(pods.iter().all(|pod| pod.container.contains("CrashLoopBackOff")), "{pods:?}");
+            Ok(())
+        })?;
+    }
     let began = Instant::now();
     kill_when(stage, &restore(&["pvc/rescue/monday"]), |set, pods| {
         set["spec"]["replicas"] == 0 && ["db-0-drill", "db-0-store"].iter().all(|job| pods.iter().any(|pod| pod.starts_with(job)))

@@ -195,7 +195,9 @@ pub fn accounts(stage: &Stage) -> Result<()> {
     stage.cluster.sql(0, "CREATE USER secure@localhost IDENTIFIED BY 'only over TLS' REQUIRE SSL")?;
     stage.cluster.kubectl(&["create", "secret", "generic", "secure", "--from-literal=password=only over TLS"])?;
     let who = ["--db-user", "secure", "--password-from", "secret/secure:password", "-e", "SHOW STATUS LIKE 'Ssl_cipher'"];
-    expect("an account that demands TLS", &sql(stage, &who)?, 0, "TLS_")
+    // Before 11.4, a server has no certificate unless one is configured, so the account cannot log in.
+    let (exit, says) = if stage.cluster.sql(0, "SELECT @@have_ssl")? == "YES" { (0, "TLS_") } else { (4, "1045") };
+    expect("an account that demands TLS", &sql(stage, &who)?, exit, says)
 }
 
 /// No password and no SQL in any argument list or in the audit log.
