@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bed::testing::run::wait_until;
+use bed::testing::shape::Source;
 
 use crate::stage::{Expected, SOON, Stage};
 
@@ -61,9 +62,10 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
         ensure!(pods.iter().any(|pod| pod.container.contains("CrashLoopBackOff")), "{pods:?}");
         Ok(())
     })?;
-    // From now on containers wait and start in turns. The plugin can run nothing in those that wait, so it cannot tell what kind of
-    // servers they are.
-    for codes in [&["MDB111", "MDB138"][..], &["MDB202"]] {
+    // From now on containers wait and start in turns. The plugin can run nothing in those that wait, so it knows that they are Galera
+    // members only if the pod template shows it, as the chart's does.
+    let all_down = if stage.cluster.shape.source == Source::Bitnami { "MDB202" } else { "MDB138" };
+    for codes in [&["MDB111", all_down][..], &["MDB202"]] {
         let expected = Expected { exit: 3, codes, without: &["MDB214"], says: &["db-0", "db-1", "db-2"] };
         wait_until("that is what is said", SOON * 3, || stage.status(&expected).map(drop))?;
     }
