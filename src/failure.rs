@@ -54,8 +54,12 @@ impl Exit {
             Self::Ok => "The command succeeded, or the cluster is healthy.",
             Self::Failed => "The command failed. The message says what and why.",
             Self::Usage => "The command line or the kubeconfig is wrong. Nothing was changed.",
-            Self::Unhealthy => "The cluster has a finding at or above `--fail-on` (default `error`).",
-            Self::Unobserved => "A required fact (pods, exec, SQL, files) could not be read, so there is no verdict.",
+            Self::Unhealthy => {
+                "The cluster has a finding at or above `--fail-on` (default `error`)."
+            }
+            Self::Unobserved => {
+                "A required fact (pods, exec, SQL, files) could not be read, so there is no verdict."
+            }
             Self::Refused => "A safety check refused. Nothing more was changed.",
             Self::TimedOut => "A time limit was exceeded. The state is printed.",
             Self::Declined => "You answered no. Nothing more was changed.",
@@ -121,7 +125,11 @@ pub struct Failure {
 
 impl Failure {
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), hint: None }
+        Self {
+            kind,
+            message: message.into(),
+            hint: None,
+        }
     }
 
     #[must_use]

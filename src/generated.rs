@@ -9,13 +9,19 @@ use crate::failure::Exit;
 
 /// Compares a file of `docs/` with what it should hold; writes it when `UPDATE_DOCS` is set.
 pub fn check(file: &str, wanted: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(file);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("docs")
+        .join(file);
     if std::env::var_os("UPDATE_DOCS").is_some() {
-        std::fs::create_dir_all(path.parent().expect("it lies in docs/")).expect("docs/ can be written");
+        std::fs::create_dir_all(path.parent().expect("it lies in docs/"))
+            .expect("docs/ can be written");
         std::fs::write(&path, wanted).expect("docs/ can be written");
     }
     let found = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == wanted, "docs/{file} is not what the code says; run: UPDATE_DOCS=1 cargo test --lib generated");
+    assert!(
+        found == wanted,
+        "docs/{file} is not what the code says; run: UPDATE_DOCS=1 cargo test --lib generated"
+    );
 }
 
 #[test]
@@ -53,20 +59,42 @@ fn manual_pages() {
     // The page of the program itself has the options of all commands.
     let mut request = Request::command();
     request.build();
-    let options: Vec<Arg> = request.get_arguments().filter(|arg| arg.is_global_set()).cloned().collect();
-    page(whole.clone().mut_args(|arg| options.iter().find(|option| option.get_id() == arg.get_id()).cloned().unwrap_or(arg)), "");
-    whole.get_subcommands().filter(|command| command.get_name() != manual::OPTIONS).for_each(|command| pages(command, ""));
+    let options: Vec<Arg> = request
+        .get_arguments()
+        .filter(|arg| arg.is_global_set())
+        .cloned()
+        .collect();
+    page(
+        whole.clone().mut_args(|arg| {
+            options
+                .iter()
+                .find(|option| option.get_id() == arg.get_id())
+                .cloned()
+                .unwrap_or(arg)
+        }),
+        "",
+    );
+    whole
+        .get_subcommands()
+        .filter(|command| command.get_name() != manual::OPTIONS)
+        .for_each(|command| pages(command, ""));
 }
 
 fn pages(command: &Command, above: &str) {
     page(command.clone(), above);
     let above = format!("{above}-{}", command.get_name());
-    command.get_subcommands().for_each(|command| pages(command, &above));
+    command
+        .get_subcommands()
+        .for_each(|command| pages(command, &above));
 }
 
 fn page(command: Command, above: &str) {
     let is_program = command.get_name() == "kubectl-mariadb";
-    let name = if is_program { command.get_name().to_owned() } else { format!("kubectl-mariadb{above}-{}", command.get_name()) };
+    let name = if is_program {
+        command.get_name().to_owned()
+    } else {
+        format!("kubectl-mariadb{above}-{}", command.get_name())
+    };
     let mut text = Vec::new();
     clap_mangen::Man::new(command.display_name(&name).version(None))
         .title(name.to_uppercase())

@@ -42,45 +42,72 @@ pub fn run(mut process: Process) -> Exit {
 
 fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Exit {
     match &request.verb {
-        Verb::Completion(cli::Completion { shell: Some(shell), .. }) => printer.text(output::completion::script(*shell)),
-        Verb::Completion(_) => match commands::completion::install(process.env.get("PATH").map_or("", String::as_str)) {
-            Ok(link) => printer.text(&output::completion::installed(&link)),
-            Err(failure) => printer.fail(&failure),
-        },
+        Verb::Completion(cli::Completion {
+            shell: Some(shell), ..
+        }) => printer.text(output::completion::script(*shell)),
+        Verb::Completion(_) => {
+            match commands::completion::install(process.env.get("PATH").map_or("", String::as_str))
+            {
+                Ok(link) => printer.text(&output::completion::installed(&link)),
+                Err(failure) => printer.fail(&failure),
+            }
+        }
         Verb::Explain(cli::Explain { code: None }) => printer.show(&commands::explain::list()),
-        Verb::Explain(cli::Explain { code: Some(code) }) => match commands::explain::explain(code) {
-            Ok(explanation) => printer.show(&explanation),
-            Err(failure) => printer.fail(&failure),
-        },
+        Verb::Explain(cli::Explain { code: Some(code) }) => {
+            match commands::explain::explain(code) {
+                Ok(explanation) => printer.show(&explanation),
+                Err(failure) => printer.fail(&failure),
+            }
+        }
         Verb::Wait(args) => commands::wait::run(request, args, process, printer),
         Verb::CanStop(args) => commands::can_stop::run(request, args, process, printer),
-        Verb::Status(args) if args.settled => commands::settled::run(request, args, process, printer),
+        Verb::Status(args) if args.settled => {
+            commands::settled::run(request, args, process, printer)
+        }
         Verb::Status(args) if args.watch => commands::watch::run(request, args, process, printer),
         Verb::Sql(args) => commands::sql::run(request, args, process, printer),
-        Verb::Galera(GaleraArgs { verb: GaleraVerb::Grastate(args) }) => {
-            commands::galera::grastate(request, args, process, printer)
-        }
-        Verb::Galera(GaleraArgs { verb: GaleraVerb::Recover(args) }) => {
-            commands::operation::recover(request, args, process, printer)
-        }
-        Verb::Galera(GaleraArgs { verb: GaleraVerb::Bootstrap(args) }) => {
-            commands::operation::bootstrap(request, args, process, printer)
-        }
+        Verb::Galera(GaleraArgs {
+            verb: GaleraVerb::Grastate(args),
+        }) => commands::galera::grastate(request, args, process, printer),
+        Verb::Galera(GaleraArgs {
+            verb: GaleraVerb::Recover(args),
+        }) => commands::operation::recover(request, args, process, printer),
+        Verb::Galera(GaleraArgs {
+            verb: GaleraVerb::Bootstrap(args),
+        }) => commands::operation::bootstrap(request, args, process, printer),
         Verb::Change(verb) => commands::operation::change(request, verb, process, printer),
-        Verb::Pvc(Pvc { verb: PvcVerb::List(args) }) => commands::pvc::list(request, args, process, printer),
-        Verb::Pvc(Pvc { verb: PvcVerb::Prune(args) }) => commands::operation::prune(request, args, process, printer),
-        Verb::Pvc(Pvc { verb: PvcVerb::Expand(args) }) => commands::operation::expand(request, args, process, printer),
+        Verb::Pvc(Pvc {
+            verb: PvcVerb::List(args),
+        }) => commands::pvc::list(request, args, process, printer),
+        Verb::Pvc(Pvc {
+            verb: PvcVerb::Prune(args),
+        }) => commands::operation::prune(request, args, process, printer),
+        Verb::Pvc(Pvc {
+            verb: PvcVerb::Expand(args),
+        }) => commands::operation::expand(request, args, process, printer),
         Verb::Restore(args) => commands::operation::restore(request, args, process, printer),
-        Verb::Backup(BackupArgs { verb: BackupVerb::Create(args) }) => commands::backup::create(request, args, process, printer),
-        Verb::Backup(BackupArgs { verb: BackupVerb::List(args) }) => commands::backup::list(request, args, process, printer),
-        Verb::Backup(BackupArgs { verb: BackupVerb::Show(args) }) => commands::backup::show(request, args, process, printer),
-        Verb::Backup(BackupArgs { verb: BackupVerb::Verify(args) }) => commands::backup::verify(request, args, process, printer),
-        Verb::Backup(BackupArgs { verb: BackupVerb::Errant(args) }) => commands::backup::errant(request, args, process, printer),
-        Verb::Backup(BackupArgs { verb: BackupVerb::Extract(args) }) => {
-            commands::backup::extract(request, args, process, printer)
-        }
+        Verb::Backup(BackupArgs {
+            verb: BackupVerb::Create(args),
+        }) => commands::backup::create(request, args, process, printer),
+        Verb::Backup(BackupArgs {
+            verb: BackupVerb::List(args),
+        }) => commands::backup::list(request, args, process, printer),
+        Verb::Backup(BackupArgs {
+            verb: BackupVerb::Show(args),
+        }) => commands::backup::show(request, args, process, printer),
+        Verb::Backup(BackupArgs {
+            verb: BackupVerb::Verify(args),
+        }) => commands::backup::verify(request, args, process, printer),
+        Verb::Backup(BackupArgs {
+            verb: BackupVerb::Errant(args),
+        }) => commands::backup::errant(request, args, process, printer),
+        Verb::Backup(BackupArgs {
+            verb: BackupVerb::Extract(args),
+        }) => commands::backup::extract(request, args, process, printer),
         Verb::VerifyData(args) => commands::verify_data::run(request, args, process, printer),
-        Verb::Operation(args) => commands::operation::operations(request, &args.verb, process, printer),
+        Verb::Operation(args) => {
+            commands::operation::operations(request, &args.verb, process, printer)
+        }
         Verb::Status(args) => commands::status::run(request, args, process, printer),
         Verb::Version(args) => commands::version::run(request, args, process, printer),
     }

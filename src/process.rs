@@ -110,7 +110,11 @@ impl Terminal {
             return self;
         }
         let size = terminal_size::terminal_size().filter(|_| self.stdout_is);
-        Self { width: size.map(|(width, _)| width.0), height: size.map(|(_, height)| height.0), ..self }
+        Self {
+            width: size.map(|(width, _)| width.0),
+            height: size.map(|(_, height)| height.0),
+            ..self
+        }
     }
 }
 
@@ -128,7 +132,9 @@ impl Process {
         };
         Self {
             args: std::env::args_os().collect(),
-            env: std::env::vars_os().map(|(name, value)| (lossy(name), lossy(value))).collect(),
+            env: std::env::vars_os()
+                .map(|(name, value)| (lossy(name), lossy(value)))
+                .collect(),
             home: std::env::home_dir(),
             clock: Clock::System,
             stdin: Box::new(io::stdin()),
@@ -146,17 +152,26 @@ impl Process {
     pub fn session(&self) -> String {
         use std::hash::{BuildHasher as _, Hasher as _};
         // Each is seeded by the system's randomness.
-        let word = || std::collections::hash_map::RandomState::new().build_hasher().finish();
+        let word = || {
+            std::collections::hash_map::RandomState::new()
+                .build_hasher()
+                .finish()
+        };
         format!("{:016x}{:016x}", word(), word())
     }
 
     /// A process made for a test: these arguments (without the program's name), an empty environment, no terminal, and
     /// streams that are kept.
     #[must_use]
-    pub fn captured<A: Into<OsString>>(args: impl IntoIterator<Item = A>, now: Timestamp) -> (Self, Captured) {
+    pub fn captured<A: Into<OsString>>(
+        args: impl IntoIterator<Item = A>,
+        now: Timestamp,
+    ) -> (Self, Captured) {
         let captured = Captured::default();
         let process = Self {
-            args: std::iter::once("kubectl-mariadb".into()).chain(args.into_iter().map(Into::into)).collect(),
+            args: std::iter::once("kubectl-mariadb".into())
+                .chain(args.into_iter().map(Into::into))
+                .collect(),
             env: BTreeMap::new(),
             home: None,
             clock: Clock::Fixed(now),
@@ -176,12 +191,17 @@ impl Process {
 ///
 /// # Errors
 /// Those of the work; `Interrupted`; no runtime could be started.
-pub fn run_async<T>(signals: bool, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub fn run_async<T>(
+    signals: bool,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     // One thread: the work is waiting for the network, and every command pays for the start-up.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(Kind::Other, format!("cannot start the event loop: {error}")))?;
+        .map_err(|error| {
+            Failure::new(Kind::Other, format!("cannot start the event loop: {error}"))
+        })?;
     let result = runtime.block_on(async {
         tokio::select! {
             biased;
@@ -208,8 +228,15 @@ impl Interrupts {
     #[cfg(unix)]
     pub fn new(listens: bool) -> Self {
         use tokio::signal::unix::{SignalKind, signal};
-        let streams = || Some([signal(SignalKind::interrupt()).ok()?, signal(SignalKind::terminate()).ok()?]);
-        Self { streams: if listens { streams() } else { None } }
+        let streams = || {
+            Some([
+                signal(SignalKind::interrupt()).ok()?,
+                signal(SignalKind::terminate()).ok()?,
+            ])
+        };
+        Self {
+            streams: if listens { streams() } else { None },
+        }
     }
 
     /// From now on none is missed. `listens`: whether this program handles them.
@@ -222,7 +249,9 @@ impl Interrupts {
     /// The next one, in words.
     #[cfg(unix)]
     pub async fn next(&mut self) -> &'static str {
-        let Some([interrupt, terminate]) = &mut self.streams else { return std::future::pending().await };
+        let Some([interrupt, terminate]) = &mut self.streams else {
+            return std::future::pending().await;
+        };
         tokio::select! {
             Some(()) = interrupt.recv() => "Ctrl-C",
             Some(()) = terminate.recv() => "SIGTERM",
@@ -233,7 +262,11 @@ impl Interrupts {
     /// The next one, in words.
     #[cfg(not(unix))]
     pub async fn next(&mut self) -> &'static str {
-        if self.listens { interrupted().await } else { std::future::pending().await }
+        if self.listens {
+            interrupted().await
+        } else {
+            std::future::pending().await
+        }
     }
 }
 
@@ -242,7 +275,10 @@ impl Interrupts {
 ///
 /// # Errors
 /// Those of the work; `Interrupted`.
-pub async fn until_interrupted<T>(signals: bool, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub async fn until_interrupted<T>(
+    signals: bool,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     tokio::select! {
         biased;
         result = work => result,
@@ -254,7 +290,11 @@ pub async fn until_interrupted<T>(signals: bool, work: impl Future<Output = Resu
 ///
 /// # Errors
 /// Those of the work; `TimedOut`.
-pub async fn limited<T>(limit: Duration, state: &str, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+pub async fn limited<T>(
+    limit: Duration,
+    state: &str,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     if limit.is_zero() {
         return work.await;
     }
@@ -267,7 +307,9 @@ pub async fn limited<T>(limit: Duration, state: &str, work: impl Future<Output =
 #[cfg(unix)]
 async fn interrupted() -> &'static str {
     use tokio::signal::unix::{SignalKind, signal};
-    let Ok(mut terminate) = signal(SignalKind::terminate()) else { return std::future::pending().await };
+    let Ok(mut terminate) = signal(SignalKind::terminate()) else {
+        return std::future::pending().await;
+    };
     tokio::select! {
         Ok(()) = tokio::signal::ctrl_c() => "Ctrl-C",
         Some(()) = terminate.recv() => "SIGTERM",
@@ -285,14 +327,26 @@ async fn interrupted() -> &'static str {
 
 /// `user@host` from the environment and the kernel; `?` for what is unknown.
 fn who() -> String {
-    let named = |names: [&str; 2]| names.into_iter().find_map(|name| std::env::var(name).ok()).filter(|value| !value.is_empty());
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").ok().map(|name| name.trim().to_owned());
+    let named = |names: [&str; 2]| {
+        names
+            .into_iter()
+            .find_map(|name| std::env::var(name).ok())
+            .filter(|value| !value.is_empty())
+    };
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname")
+        .ok()
+        .map(|name| name.trim().to_owned());
     let host = host.or_else(|| named(["HOSTNAME", "COMPUTERNAME"]));
-    format!("{}@{}", named(["USER", "USERNAME"]).as_deref().unwrap_or("?"), host.as_deref().unwrap_or("?"))
+    format!(
+        "{}@{}",
+        named(["USER", "USERNAME"]).as_deref().unwrap_or("?"),
+        host.as_deref().unwrap_or("?")
+    )
 }
 
 fn lossy(text: OsString) -> String {
-    text.into_string().unwrap_or_else(|text| text.to_string_lossy().into_owned())
+    text.into_string()
+        .unwrap_or_else(|text| text.to_string_lossy().into_owned())
 }
 
 /// What a captured process wrote.
@@ -325,7 +379,10 @@ impl Buffer {
 
 impl Write for Buffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).write(bytes)
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -18,12 +18,18 @@ fn replicating() -> Shared {
 /// A command with the file as its last argument.
 async fn with(server: &Server, args: &[&str], file: &Path) -> Run {
     let args = [args, &[file.to_str().unwrap()]].concat();
-    if args[0] == "restore" { run_quickly(server, &args).await } else { run(server, &args).await }
+    if args[0] == "restore" {
+        run_quickly(server, &args).await
+    } else {
+        run(server, &args).await
+    }
 }
 
 fn files(folder: &Path) -> Vec<String> {
-    let mut names: Vec<String> =
-        fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    let mut names: Vec<String> = fs::read_dir(folder)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
     names.sort();
     names
 }
@@ -53,26 +59,49 @@ async fn a_backup_is_a_whole_file_and_its_description() {
     let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&file).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600, "others could read it");
     let again = with(&server, CREATE, &file).await;
-    assert!(again.exit == 2 && again.stderr.contains("exists already"), "{}", again.stderr);
+    assert!(
+        again.exit == 2 && again.stderr.contains("exists already"),
+        "{}",
+        again.stderr
+    );
     assert_eq!(with(&server, &["backup", "verify"], &file).await.exit, 0);
     let list = with(&server, &["backup", "list"], folder.path()).await;
     insta::assert_snapshot!("list", shown(&list, &server, folder.path()));
     fs::write(&file, "all rowz").unwrap();
     let damaged = with(&server, &["backup", "verify"], &file).await;
-    assert!(damaged.exit == 1 && damaged.stderr.contains("its checksum differs"), "{}", damaged.stderr);
+    assert!(
+        damaged.exit == 1 && damaged.stderr.contains("its checksum differs"),
+        "{}",
+        damaged.stderr
+    );
     fs::write(&file, "all").unwrap();
     let list = with(&server, &["backup", "list"], folder.path()).await;
-    assert!(list.exit == 0 && list.stdout.contains("incomplete"), "{}", list.stdout);
+    assert!(
+        list.exit == 0 && list.stdout.contains("incomplete"),
+        "{}",
+        list.stdout
+    );
     let refused = with(&server, &["restore", "db", "-y", "--from"], &file).await;
-    assert!(refused.exit == 5 && refused.stderr.contains("nothing was changed"), "{}", refused.stderr);
+    assert!(
+        refused.exit == 5 && refused.stderr.contains("nothing was changed"),
+        "{}",
+        refused.stderr
+    );
     let nowhere = with(&server, CREATE, &folder.path().join("none/db")).await;
-    assert!(nowhere.exit == 2 && nowhere.stderr.contains("there is no folder"), "{}", nowhere.stderr);
+    assert!(
+        nowhere.exit == 2 && nowhere.stderr.contains("there is no folder"),
+        "{}",
+        nowhere.stderr
+    );
 }
 
 /// An exec may end with exit code 0 before all of its output has arrived.
 #[tokio::test]
 async fn a_part_of_a_dump_is_no_backup() {
-    for (fate, why) in [(Fate::Fails, "Lost connection to server"), (Fate::LosesItsEnd, "the end of the file was lost")] {
+    for (fate, why) in [
+        (Fate::Fails, "Lost connection to server"),
+        (Fate::LosesItsEnd, "the end of the file was lost"),
+    ] {
         let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
         world.lock().cluster("db").databases.fate = fate;
         let server = world.serve().await;
@@ -91,27 +120,69 @@ async fn ended(server: &Server, args: &[&str]) -> Run {
 async fn backups_on_a_volume_are_made_listed_and_restored() {
     let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
     let server = world.serve().await;
-    let made = ended(&server, &["backup", "create", "db", "--to", "pvc/backups/monday"]).await;
+    let made = ended(
+        &server,
+        &["backup", "create", "db", "--to", "pvc/backups/monday"],
+    )
+    .await;
     insta::assert_snapshot!("on_a_volume", made.text(&server));
     // Its record is beside those of operations, and is none.
     let operations = ended(&server, &["operation", "list", "-o", "json"]).await;
-    assert!(operations.stdout.contains("\"items\": []"), "{}", operations.stdout);
-    world.lock().backups.files.insert("nightly.sql".to_owned(), ("-- dump".to_owned(), None));
-    insta::assert_snapshot!("list_of_a_volume", ended(&server, &["backup", "list", "pvc/backups"]).await.text(&server));
-    assert_eq!(ended(&server, &["backup", "verify", "pvc/backups/monday"]).await.exit, 0);
+    assert!(
+        operations.stdout.contains("\"items\": []"),
+        "{}",
+        operations.stdout
+    );
+    world
+        .lock()
+        .backups
+        .files
+        .insert("nightly.sql".to_owned(), ("-- dump".to_owned(), None));
+    insta::assert_snapshot!(
+        "list_of_a_volume",
+        ended(&server, &["backup", "list", "pvc/backups"])
+            .await
+            .text(&server)
+    );
+    assert_eq!(
+        ended(&server, &["backup", "verify", "pvc/backups/monday"])
+            .await
+            .exit,
+        0
+    );
     world.lock().cluster("db").databases.hold = "newer rows".to_owned();
     let before = folder.path().join("before");
-    let restore = ["restore", "db", "-y", "--from", "pvc/backups/monday", "--save-to", before.to_str().unwrap()];
+    let restore = [
+        "restore",
+        "db",
+        "-y",
+        "--from",
+        "pvc/backups/monday",
+        "--save-to",
+        before.to_str().unwrap(),
+    ];
     let restored = ended(&server, &restore).await;
     assert_eq!(restored.exit, 0, "{}{}", restored.stdout, restored.stderr);
     assert_eq!(world.lock().cluster("db").databases.hold, "all rows");
-    assert_eq!(world.lock().helpers.alive(), Vec::<&str>::new(), "helper pods are left");
+    assert_eq!(
+        world.lock().helpers.alive(),
+        Vec::<&str>::new(),
+        "helper pods are left"
+    );
     let status = ended(&server, &["status", "db"]).await;
-    assert!(status.stdout.contains("pvc/backups/monday (logical"), "{}", status.stdout);
+    assert!(
+        status.stdout.contains("pvc/backups/monday (logical"),
+        "{}",
+        status.stdout
+    );
 
     world.lock().backups.files.get_mut("monday").unwrap().0 = "all rowz".to_owned();
     let damaged = ended(&server, &["backup", "verify", "pvc/backups/monday"]).await;
-    assert!(damaged.exit == 1 && damaged.stderr.contains("its checksum differs"), "{}", damaged.stderr);
+    assert!(
+        damaged.exit == 1 && damaged.stderr.contains("its checksum differs"),
+        "{}",
+        damaged.stderr
+    );
 }
 
 #[tokio::test]
@@ -119,46 +190,113 @@ async fn a_volume_that_cannot_take_a_backup_keeps_no_part_of_it() {
     let world = replicating();
     let server = world.serve().await;
     let nowhere = ended(&server, &["backup", "create", "db", "--to", "pvc/other"]).await;
-    assert!(nowhere.exit == 1 && nowhere.stderr.contains("there is no PVC other in namespace shop"), "{}", nowhere.stderr);
+    assert!(
+        nowhere.exit == 1
+            && nowhere
+                .stderr
+                .contains("there is no PVC other in namespace shop"),
+        "{}",
+        nowhere.stderr
+    );
     world.lock().backups.is_full = true;
     let full = ended(&server, &["backup", "create", "db", "--to", "pvc/backups"]).await;
-    assert!(full.exit == 1 && full.stderr.contains("No space left on device"), "{}", full.stderr);
+    assert!(
+        full.exit == 1 && full.stderr.contains("No space left on device"),
+        "{}",
+        full.stderr
+    );
     assert!(world.lock().backups.files.is_empty());
-    assert_eq!(world.lock().helpers.alive(), Vec::<&str>::new(), "helper pods are left");
+    assert_eq!(
+        world.lock().helpers.alive(),
+        Vec::<&str>::new(),
+        "helper pods are left"
+    );
 }
 
 #[tokio::test]
 async fn backups_in_a_bucket_are_made_listed_and_restored() {
-    let (world, folder, store) = (replicating(), tempfile::tempdir().unwrap(), Store::start().await);
+    let (world, folder, store) = (
+        replicating(),
+        tempfile::tempdir().unwrap(),
+        Store::start().await,
+    );
     let server = world.serve().await;
     let run = async |args: &[&str]| run_in(&server, args, QUICK, &store.env()).await;
     let no_key = ended(&server, &["backup", "list", "s3://shop"]).await;
-    assert!(no_key.exit == 2 && no_key.stderr.contains("AWS_ACCESS_KEY_ID is not set"), "{}", no_key.stderr);
+    assert!(
+        no_key.exit == 2 && no_key.stderr.contains("AWS_ACCESS_KEY_ID is not set"),
+        "{}",
+        no_key.stderr
+    );
     let made = run(&["backup", "create", "db", "--to", "s3://shop/a/monday"]).await;
     assert_eq!(made.exit, 0, "{}", made.stderr);
     assert_eq!(store.objects.lock().unwrap().kept["a/monday"], b"all rows");
     let again = run(&["backup", "create", "db", "--to", "s3://shop/a/monday"]).await;
-    assert!(again.exit == 1 && again.stderr.contains("has an object a/monday already"), "{}", again.stderr);
-    insta::assert_snapshot!("list_of_a_bucket", run(&["backup", "list", "s3://shop/a/"]).await.text(&server));
-    assert_eq!(run(&["backup", "verify", "s3://shop/a/monday"]).await.exit, 0);
+    assert!(
+        again.exit == 1 && again.stderr.contains("has an object a/monday already"),
+        "{}",
+        again.stderr
+    );
+    insta::assert_snapshot!(
+        "list_of_a_bucket",
+        run(&["backup", "list", "s3://shop/a/"]).await.text(&server)
+    );
+    assert_eq!(
+        run(&["backup", "verify", "s3://shop/a/monday"]).await.exit,
+        0
+    );
 
     // An incomplete upload is not a backup, and is removed from the store.
     world.lock().cluster("db").databases.fate = Fate::LosesItsEnd;
     let cut = run(&["backup", "create", "db", "--to", "s3://shop/a/cut"]).await;
-    assert!(cut.exit == 1 && cut.stderr.contains("the end of the file was lost"), "{}", cut.stderr);
+    assert!(
+        cut.exit == 1 && cut.stderr.contains("the end of the file was lost"),
+        "{}",
+        cut.stderr
+    );
     assert!(store.objects.lock().unwrap().parts.is_empty());
     store.objects.lock().unwrap().refuses = Some("AccessDenied");
     let denied = run(&["backup", "create", "db", "--to", "s3://shop/a/denied"]).await;
-    assert!(denied.exit == 1 && denied.stderr.contains("AccessDenied"), "{}", denied.stderr);
-    assert_eq!(store.objects.lock().unwrap().kept.len(), 2, "a backup and its description");
+    assert!(
+        denied.exit == 1 && denied.stderr.contains("AccessDenied"),
+        "{}",
+        denied.stderr
+    );
+    assert_eq!(
+        store.objects.lock().unwrap().kept.len(),
+        2,
+        "a backup and its description"
+    );
 
     world.lock().cluster("db").databases.hold = "newer rows".to_owned();
     let before = folder.path().join("before").to_str().unwrap().to_owned();
-    store.objects.lock().unwrap().kept.insert("a/monday".to_owned(), b"all rowz".to_vec());
-    let restore = ["restore", "db", "-y", "--from", "s3://shop/a/monday", "--save-to", &before];
+    store
+        .objects
+        .lock()
+        .unwrap()
+        .kept
+        .insert("a/monday".to_owned(), b"all rowz".to_vec());
+    let restore = [
+        "restore",
+        "db",
+        "-y",
+        "--from",
+        "s3://shop/a/monday",
+        "--save-to",
+        &before,
+    ];
     let damaged = run(&restore).await;
-    assert!(damaged.exit == 1 && damaged.stderr.contains("its checksum differs"), "{}", damaged.stderr);
-    store.objects.lock().unwrap().kept.insert("a/monday".to_owned(), b"all rows".to_vec());
+    assert!(
+        damaged.exit == 1 && damaged.stderr.contains("its checksum differs"),
+        "{}",
+        damaged.stderr
+    );
+    store
+        .objects
+        .lock()
+        .unwrap()
+        .kept
+        .insert("a/monday".to_owned(), b"all rows".to_vec());
     let restored = run(&restore).await;
     assert_eq!(restored.exit, 0, "{}", restored.stderr);
     assert_eq!(world.lock().cluster("db").databases.hold, "all rows");
@@ -170,21 +308,85 @@ async fn a_physical_backup_is_continued_to_a_time() {
     let server = world.serve().await;
     let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
     let (physical, dump) = (file("physical"), file("dump"));
-    let made = ended(&server, &["backup", "create", "db", "--method", "physical", "--to", &physical]).await;
+    let made = ended(
+        &server,
+        &[
+            "backup", "create", "db", "--method", "physical", "--to", &physical,
+        ],
+    )
+    .await;
     assert_eq!(made.exit, 0, "{}", made.stderr);
-    let verified = ended(&server, &["backup", "verify", &physical, "--level", "start"]).await;
+    let verified = ended(
+        &server,
+        &["backup", "verify", &physical, "--level", "start"],
+    )
+    .await;
     insta::assert_snapshot!("started", shown(&verified, &server, folder.path()));
-    let late = ended(&server, &["backup", "extract", &physical, "--to", &dump, "--to-time", "2036-01-02T04:00:00Z"]).await;
-    assert!(late.exit == 2 && late.stderr.contains("is in the future"), "{}", late.stderr);
-    let early = ended(&server, &["backup", "extract", &physical, "--to", &dump, "--to-time", "2026-01-01T04:00:00Z"]).await;
-    assert!(early.exit == 5 && early.stderr.contains("choose an older backup"), "{}", early.stderr);
-    let extract = ["backup", "extract", &physical, "--to", &dump, "--to-time", "2026-01-02T05:00:00+01:00"];
+    let late = ended(
+        &server,
+        &[
+            "backup",
+            "extract",
+            &physical,
+            "--to",
+            &dump,
+            "--to-time",
+            "2036-01-02T04:00:00Z",
+        ],
+    )
+    .await;
+    assert!(
+        late.exit == 2 && late.stderr.contains("is in the future"),
+        "{}",
+        late.stderr
+    );
+    let early = ended(
+        &server,
+        &[
+            "backup",
+            "extract",
+            &physical,
+            "--to",
+            &dump,
+            "--to-time",
+            "2026-01-01T04:00:00Z",
+        ],
+    )
+    .await;
+    assert!(
+        early.exit == 5 && early.stderr.contains("choose an older backup"),
+        "{}",
+        early.stderr
+    );
+    let extract = [
+        "backup",
+        "extract",
+        &physical,
+        "--to",
+        &dump,
+        "--to-time",
+        "2026-01-02T05:00:00+01:00",
+    ];
     let extracted = ended(&server, &extract).await;
     insta::assert_snapshot!("extracted", shown(&extracted, &server, folder.path()));
-    assert_eq!(fs::read_to_string(&dump).unwrap(), "all rows, and later ones");
-    assert_eq!(world.lock().backups.replayed, Some(("0-100-7".to_owned(), "2026-01-02 04:00:01".to_owned())));
-    let dry = ended(&server, &["restore", "db", "--from", &physical, "--dry-run"]).await;
-    assert!(dry.exit == 2 && dry.stderr.contains("`backup extract`"), "{}", dry.stderr);
+    assert_eq!(
+        fs::read_to_string(&dump).unwrap(),
+        "all rows, and later ones"
+    );
+    assert_eq!(
+        world.lock().backups.replayed,
+        Some(("0-100-7".to_owned(), "2026-01-02 04:00:01".to_owned()))
+    );
+    let dry = ended(
+        &server,
+        &["restore", "db", "--from", &physical, "--dry-run"],
+    )
+    .await;
+    assert!(
+        dry.exit == 2 && dry.stderr.contains("`backup extract`"),
+        "{}",
+        dry.stderr
+    );
 }
 
 #[tokio::test]
@@ -194,13 +396,31 @@ async fn a_restore_keeps_what_it_replaces() {
     let file = made(&server, folder.path()).await;
     world.lock().cluster("db").databases.hold = "newer rows".to_owned();
     let before = folder.path().join("before");
-    let restore = ["restore", "db", "-y", "--save-to", before.to_str().unwrap(), "--from"];
+    let restore = [
+        "restore",
+        "db",
+        "-y",
+        "--save-to",
+        before.to_str().unwrap(),
+        "--from",
+    ];
     let run = with(&server, &restore, &file).await;
     insta::assert_snapshot!("restore", shown(&run, &server, folder.path()));
     let holds = || world.lock().cluster("db").databases.hold.clone();
-    let is_open = || !world.lock().cluster("db").as_replication().takes_no_writes();
+    let is_open = || {
+        !world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .takes_no_writes()
+    };
     assert_eq!((holds().as_str(), is_open()), ("all rows", true));
-    assert_eq!(with(&server, &["restore", "db", "-y", "--from"], &before).await.exit, 0);
+    assert_eq!(
+        with(&server, &["restore", "db", "-y", "--from"], &before)
+            .await
+            .exit,
+        0
+    );
     assert_eq!((holds().as_str(), is_open()), ("newer rows", true));
 }
 
@@ -214,12 +434,30 @@ async fn a_restore_that_stops_halfway_can_be_reverted() {
     let run = with(&server, &["restore", "db", "-y", "--from"], &file).await;
     assert_eq!(run.exit, 1, "{}", run.stderr);
     let told = run.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(told.contains("is full") && told.contains("clients cannot write") && told.contains("operation abort"), "{told}");
-    assert!(world.lock().cluster("db").as_replication().takes_no_writes(), "the databases are incomplete");
+    assert!(
+        told.contains("is full")
+            && told.contains("clients cannot write")
+            && told.contains("operation abort"),
+        "{told}"
+    );
+    assert!(
+        world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .takes_no_writes(),
+        "the databases are incomplete"
+    );
     let aborted = run_quickly(&server, &["operation", "abort", "db", "-y"]).await;
     assert_eq!(aborted.exit, 0, "{}{}", aborted.stdout, aborted.stderr);
     assert_eq!(world.lock().cluster("db").databases.hold, "newer rows");
-    assert!(!world.lock().cluster("db").as_replication().takes_no_writes());
+    assert!(
+        !world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .takes_no_writes()
+    );
 }
 
 #[tokio::test]
@@ -229,27 +467,54 @@ async fn only_a_snapshot_that_was_taken_under_the_lock_is_a_backup() {
     let create = ["backup", "create", "db", "--to", "volumesnapshot/monday"];
     world.lock().backups.snapshot_error = Some("no default snapshot class");
     let failed = ended(&server, &create).await;
-    assert!(failed.exit == 1 && failed.stderr.contains("no default snapshot class"), "{}", failed.stderr);
+    assert!(
+        failed.exit == 1 && failed.stderr.contains("no default snapshot class"),
+        "{}",
+        failed.stderr
+    );
     assert!(world.lock().backups.snapshots.is_empty());
     world.lock().backups.snapshot_error = None;
     insta::assert_snapshot!("snapshot", ended(&server, &create).await.text(&server));
     assert_eq!(ended(&server, &create).await.exit, 1, "it exists");
-    let verify = ["backup", "verify", "volumesnapshot/monday", "--level", "start"];
-    assert_eq!((ended(&server, &verify[..3]).await.exit, ended(&server, &verify).await.exit), (4, 0));
+    let verify = [
+        "backup",
+        "verify",
+        "volumesnapshot/monday",
+        "--level",
+        "start",
+    ];
+    assert_eq!(
+        (
+            ended(&server, &verify[..3]).await.exit,
+            ended(&server, &verify).await.exit
+        ),
+        (4, 0)
+    );
     // As a killed command leaves it.
     world.lock().backups.snapshots.get_mut("monday").unwrap()["metadata"]["annotations"]["kubectl-mariadb/backup"] =
         json!("incomplete");
-    assert!(ended(&server, &["backup", "list", "volumesnapshot/"]).await.stdout.contains("incomplete"));
+    assert!(
+        ended(&server, &["backup", "list", "volumesnapshot/"])
+            .await
+            .stdout
+            .contains("incomplete")
+    );
     assert_eq!(ended(&server, &verify).await.exit, 1);
 }
 
 #[tokio::test]
 async fn flags_that_contradict_each_other_are_refused() {
     let server = replicating().serve().await;
-    for flags in
-        ["--method snapshot --to a", "--method physical --to volumesnapshot/a", "--snapshot-class a", "--to backup/a -D shop"]
-    {
-        let args: Vec<&str> = ["backup", "create", "db"].into_iter().chain(flags.split(' ')).collect();
+    for flags in [
+        "--method snapshot --to a",
+        "--method physical --to volumesnapshot/a",
+        "--snapshot-class a",
+        "--to backup/a -D shop",
+    ] {
+        let args: Vec<&str> = ["backup", "create", "db"]
+            .into_iter()
+            .chain(flags.split(' '))
+            .collect();
         assert_eq!(ended(&server, &args).await.exit, 2, "{flags}");
     }
 }
@@ -257,12 +522,27 @@ async fn flags_that_contradict_each_other_are_refused() {
 #[tokio::test]
 async fn a_dump_of_another_program_is_restored_only_through_a_temporary_server() {
     let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
-    let (server, file) = (world.serve().await, folder.path().join("backup.2026-01-02T03:00:00Z.sql"));
-    for (rows, exit, afterwards) in [("damaged rows", 1, "all rows"), ("older rows", 0, "older rows")] {
+    let (server, file) = (
+        world.serve().await,
+        folder.path().join("backup.2026-01-02T03:00:00Z.sql"),
+    );
+    for (rows, exit, afterwards) in [
+        ("damaged rows", 1, "all rows"),
+        ("older rows", 0, "older rows"),
+    ] {
         fs::write(&file, rows).unwrap();
-        assert_eq!(with(&server, &["backup", "verify"], &file).await.exit, 4, "it has no checksum");
+        assert_eq!(
+            with(&server, &["backup", "verify"], &file).await.exit,
+            4,
+            "it has no checksum"
+        );
         let run = with(&server, &["restore", "db", "-y", "--from"], &file).await;
-        assert_eq!((run.exit, world.lock().cluster("db").databases.hold.as_str()), (exit, afterwards), "{}", run.stderr);
+        assert_eq!(
+            (run.exit, world.lock().cluster("db").databases.hold.as_str()),
+            (exit, afterwards),
+            "{}",
+            run.stderr
+        );
     }
 }
 
@@ -280,8 +560,10 @@ async fn a_missing_backup_and_a_failed_schedule_are_unhealthy() {
             "status": {"lastScheduleTime": "2026-01-02T03:00:00Z", "lastSuccessfulTime": "2025-12-11T03:02:00Z"},
         })
     };
-    world.lock().backups.cron_jobs =
-        vec![cron_job("nightly", "mariadb-dump -hdb-1.db -A"), cron_job("other", "mariadb-dump -h crm -A")];
+    world.lock().backups.cron_jobs = vec![
+        cron_job("nightly", "mariadb-dump -hdb-1.db -A"),
+        cron_job("other", "mariadb-dump -h crm -A"),
+    ];
     insta::assert_snapshot!("show", ended(&server, &show).await.text(&server));
     world.lock().denied.insert("list cronjobs");
     assert_eq!(ended(&server, &show).await.exit, 4);
@@ -294,16 +576,26 @@ fn a_backup_ends_when_its_client_dies() {
     use std::io::{BufRead as _, BufReader, Read as _};
     use std::process::{Command, Stdio};
 
-    let (common, send) = (include_str!("../src/carry_out/common.sh"), include_str!("../src/carry_out/backup/send.sh"));
+    let (common, send) = (
+        include_str!("../src/carry_out/common.sh"),
+        include_str!("../src/carry_out/backup/send.sh"),
+    );
     let backup = "backup() { sh -c 'echo started >&2; sleep 30; echo survived >&2'; }";
     let script = format!("{common}\n{send}\n{backup}\npacker=gzip to=''\nsend backup");
     let mut shell = Command::new("sh");
-    shell.args(["-c", &script]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    shell
+        .args(["-c", &script])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped());
     let mut shell = shell.spawn().unwrap();
     let (mut stderr, mut said) = (BufReader::new(shell.stderr.take().unwrap()), String::new());
     stderr.read_line(&mut said).unwrap();
     drop(shell.stdin.take());
     stderr.read_to_string(&mut said).unwrap();
-    assert!(said.starts_with("started") && !said.contains("survived"), "{said}");
+    assert!(
+        said.starts_with("started") && !said.contains("survived"),
+        "{said}"
+    );
     assert_eq!(shell.wait().unwrap().code(), Some(1));
 }

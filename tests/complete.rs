@@ -15,16 +15,24 @@ const TIMEOUT: &str = "KUBECTL_MARIADB_COMPLETION_TIMEOUT";
 async fn offered(server: &Server, line: &str) -> String {
     let words = std::iter::once("__complete").chain(line.split(' '));
     let (mut process, captured) = Process::captured(words, jiff::Timestamp::UNIX_EPOCH);
-    process.env.insert("KUBECONFIG".into(), server.kubeconfig().display().to_string());
+    process.env.insert(
+        "KUBECONFIG".into(),
+        server.kubeconfig().display().to_string(),
+    );
     process.env.insert(TIMEOUT.into(), "1m".into());
-    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code()).await.unwrap();
+    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
+        .await
+        .unwrap();
     assert_eq!((exit, captured.stderr().as_str()), (0, ""), "{line}");
     captured.stdout()
 }
 
 async fn fleet() -> (Shared, Server) {
-    let clusters =
-        [Cluster::galera("shop", "db", 2), Cluster::replication("shop", "orders", 1), Cluster::galera("depot", "stock", 1)];
+    let clusters = [
+        Cluster::galera("shop", "db", 2),
+        Cluster::replication("shop", "orders", 1),
+        Cluster::galera("depot", "stock", 1),
+    ];
     let world = World::with(clusters);
     let server = world.serve().await;
     (world, server)
@@ -53,7 +61,10 @@ async fn names_come_from_the_api_server() {
     ];
     let mut told = String::new();
     for line in lines {
-        told += &format!("$ kubectl __complete mariadb {line}▏\n{}\n", offered(&server, line).await);
+        told += &format!(
+            "$ kubectl __complete mariadb {line}▏\n{}\n",
+            offered(&server, line).await
+        );
     }
     insta::assert_snapshot!("offered", told);
 }
@@ -64,8 +75,14 @@ async fn what_fails_offers_nothing_and_says_nothing() {
     world.lock().denied.insert("list statefulsets");
     assert_eq!(offered(&server, "status ").await, ":4\n");
     assert_eq!(offered(&server, "status --context no-such ").await, ":4\n");
-    assert_eq!(offered(&server, "status --kubeconfig /no/such/file ").await, ":4\n");
-    assert_eq!(offered(&server, "status --request-timeout soon ").await, ":4\n");
+    assert_eq!(
+        offered(&server, "status --kubeconfig /no/such/file ").await,
+        ":4\n"
+    );
+    assert_eq!(
+        offered(&server, "status --request-timeout soon ").await,
+        ":4\n"
+    );
     assert_eq!(
         offered(&server, "--no-such-flag status --pod-timeout").await,
         "--pod-timeout\tTime limit for the response of each pod\n:4\n"
@@ -76,16 +93,29 @@ async fn what_fails_offers_nothing_and_says_nothing() {
 #[tokio::test]
 async fn an_api_server_that_does_not_respond_costs_the_time_limit_only() {
     let server = Server::start(|_| Answer::Hang).await;
-    let (mut process, captured) = Process::captured(["__complete", "status", ""], jiff::Timestamp::UNIX_EPOCH);
-    process.env.insert("KUBECONFIG".into(), server.kubeconfig().display().to_string());
+    let (mut process, captured) =
+        Process::captured(["__complete", "status", ""], jiff::Timestamp::UNIX_EPOCH);
+    process.env.insert(
+        "KUBECONFIG".into(),
+        server.kubeconfig().display().to_string(),
+    );
     // It would hang for ever.
-    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code()).await.unwrap();
-    assert_eq!((exit, captured.stdout().as_str(), captured.stderr().as_str()), (0, ":4\n", ""));
+    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
+        .await
+        .unwrap();
+    assert_eq!(
+        (exit, captured.stdout().as_str(), captured.stderr().as_str()),
+        (0, ":4\n", "")
+    );
 }
 
 #[tokio::test]
 async fn a_cluster_costs_two_requests_whatever_there_is() {
-    let server = fleet().await.0.serve_as(Server::builder().delay(ROUND)).await;
+    let server = fleet()
+        .await
+        .0
+        .serve_as(Server::builder().delay(ROUND))
+        .await;
     offered(&server, "status ").await;
     insta::assert_snapshot!("requests", server.log().text());
 }

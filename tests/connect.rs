@@ -22,11 +22,17 @@ fn no_items(_: &Request) -> Answer {
 }
 
 fn flags(kubeconfig: PathBuf) -> ConnectionFlags {
-    ConnectionFlags { kubeconfig: Some(kubeconfig), ..ConnectionFlags::default() }
+    ConnectionFlags {
+        kubeconfig: Some(kubeconfig),
+        ..ConnectionFlags::default()
+    }
 }
 
 fn env<const N: usize>(pairs: [(&str, String); N]) -> BTreeMap<String, String> {
-    pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    pairs
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
 }
 
 async fn plain(flags: &ConnectionFlags) -> Result<Api, Failure> {
@@ -54,9 +60,16 @@ fn failed(result: Result<(), Why>) -> String {
 #[tokio::test]
 async fn files_of_a_list_that_do_not_exist_are_skipped() {
     let server = Server::start(no_items).await;
-    let list = std::env::join_paths([Path::new("/does/not/exist"), &server.kubeconfig(), Path::new("")]).unwrap();
+    let list = std::env::join_paths([
+        Path::new("/does/not/exist"),
+        &server.kubeconfig(),
+        Path::new(""),
+    ])
+    .unwrap();
     let env = env([("KUBECONFIG", list.into_string().unwrap())]);
-    let api = connect(&ConnectionFlags::default(), &env, None).await.unwrap();
+    let api = connect(&ConnectionFlags::default(), &env, None)
+        .await
+        .unwrap();
     assert_eq!(api.namespace(), "shop");
     assert_eq!(try_out(&api).await, Ok(()));
 }
@@ -67,7 +80,13 @@ async fn the_file_of_the_home_directory_is_the_default() {
     let home = tempfile::tempdir().unwrap();
     std::fs::create_dir(home.path().join(".kube")).unwrap();
     std::fs::copy(server.kubeconfig(), home.path().join(".kube/config")).unwrap();
-    let api = connect(&ConnectionFlags::default(), &BTreeMap::new(), Some(home.path())).await.unwrap();
+    let api = connect(
+        &ConnectionFlags::default(),
+        &BTreeMap::new(),
+        Some(home.path()),
+    )
+    .await
+    .unwrap();
     assert_eq!(try_out(&api).await, Ok(()));
 }
 
@@ -78,7 +97,11 @@ async fn an_address_and_a_token_need_no_kubeconfig() {
         no_items(request)
     })
     .await;
-    let flags = ConnectionFlags { server: Some(server.url()), token: Some("abc".into()), ..ConnectionFlags::default() };
+    let flags = ConnectionFlags {
+        server: Some(server.url()),
+        token: Some("abc".into()),
+        ..ConnectionFlags::default()
+    };
     let api = plain(&flags).await.unwrap();
     assert_eq!(api.namespace(), "default");
     assert_eq!(try_out(&api).await, Ok(()));
@@ -102,42 +125,80 @@ async fn the_identity_to_act_as_is_sent() {
 
 #[tokio::test]
 async fn certificates_are_checked_against_the_given_authority_and_name() {
-    let server = Server::builder().tls(Certificates::for_name("kube.test")).start(no_items).await;
+    let server = Server::builder()
+        .tls(Certificates::for_name("kube.test"))
+        .start(no_items)
+        .await;
     let message = failed(try_out(&server.api().await).await);
-    assert!(message.contains(" is not trusted: invalid peer certificate: "), "{message}");
-    let named = server.api_with(|flags| flags.tls_server_name = Some("kube.test".into())).await;
+    assert!(
+        message.contains(" is not trusted: invalid peer certificate: "),
+        "{message}"
+    );
+    let named = server
+        .api_with(|flags| flags.tls_server_name = Some("kube.test".into()))
+        .await;
     assert_eq!(try_out(&named).await, Ok(()));
-    let unchecked = server.api_with(|flags| flags.insecure_skip_tls_verify = Some(true)).await;
+    let unchecked = server
+        .api_with(|flags| flags.insecure_skip_tls_verify = Some(true))
+        .await;
     assert_eq!(try_out(&unchecked).await, Ok(()));
 
     let other_authority = server.dir().join("other.pem");
-    std::fs::write(&other_authority, Certificates::for_name("kube.test").authority_pem).unwrap();
+    std::fs::write(
+        &other_authority,
+        Certificates::for_name("kube.test").authority_pem,
+    )
+    .unwrap();
     let wrong = server.api_with(|flags| {
         flags.tls_server_name = Some("kube.test".into());
         flags.certificate_authority = Some(other_authority);
     });
     let message = failed(try_out(&wrong.await).await);
-    assert!(message.contains(" is not trusted: invalid peer certificate: "), "{message}");
+    assert!(
+        message.contains(" is not trusted: invalid peer certificate: "),
+        "{message}"
+    );
 }
 
 #[tokio::test]
 async fn a_proxy_is_used_unless_no_proxy_names_the_server() {
     let server = Server::start(no_items).await;
-    let (http, socks) = (Proxy::http(server.address).await, Proxy::socks(server.address).await);
-    let named = ConnectionFlags { server: Some("http://api.cluster.test:6443".into()), ..flags(server.kubeconfig()) };
+    let (http, socks) = (
+        Proxy::http(server.address).await,
+        Proxy::socks(server.address).await,
+    );
+    let named = ConnectionFlags {
+        server: Some("http://api.cluster.test:6443".into()),
+        ..flags(server.kubeconfig())
+    };
 
-    let through_http = env([("http_proxy", format!("http://{}", http.address)), ("no_proxy", "other.test,".into())]);
-    assert_eq!(try_out(&connect(&named, &through_http, None).await.unwrap()).await, Ok(()));
+    let through_http = env([
+        ("http_proxy", format!("http://{}", http.address)),
+        ("no_proxy", "other.test,".into()),
+    ]);
+    assert_eq!(
+        try_out(&connect(&named, &through_http, None).await.unwrap()).await,
+        Ok(())
+    );
     assert_eq!(http.asked(), ["api.cluster.test:6443"]);
 
     let through_socks = env([("HTTP_PROXY", format!("socks5://{}", socks.address))]);
-    assert_eq!(try_out(&connect(&named, &through_socks, None).await.unwrap()).await, Ok(()));
+    assert_eq!(
+        try_out(&connect(&named, &through_socks, None).await.unwrap()).await,
+        Ok(())
+    );
     assert_eq!(socks.asked(), ["api.cluster.test:6443"]);
 
     // The client connects directly to a name in NO_PROXY, and this name does not exist.
-    let direct = env([("HTTP_PROXY", format!("http://{}", http.address)), ("NO_PROXY", ".cluster.test".into())]);
+    let direct = env([
+        ("HTTP_PROXY", format!("http://{}", http.address)),
+        ("NO_PROXY", ".cluster.test".into()),
+    ]);
     let message = failed(try_out(&connect(&named, &direct, None).await.unwrap()).await);
-    assert!(message.starts_with("no connection to the API server http://api.cluster.test:6443"), "{message}");
+    assert!(
+        message.starts_with("no connection to the API server http://api.cluster.test:6443"),
+        "{message}"
+    );
     assert_eq!(http.asked().len(), 1);
 }
 
@@ -145,17 +206,34 @@ async fn a_proxy_is_used_unless_no_proxy_names_the_server() {
 async fn a_proxy_of_the_kubeconfig_is_used_by_tls_and_exec_too() {
     use kubectl_mariadb::api::{PodRef, exec};
     let certificates = Certificates::for_name("api.cluster.test");
-    let server = Server::builder().tls(certificates).start(|_| Answer::exec(|exec| exec.exit(0))).await;
+    let server = Server::builder()
+        .tls(certificates)
+        .start(|_| Answer::exec(|exec| exec.exit(0)))
+        .await;
     let proxy = Proxy::http(server.address).await;
     let path = server.kubeconfig();
-    let mut kubeconfig: Value = serde_json::from_str(&std::fs::read_to_string(&path).unwrap()).unwrap();
+    let mut kubeconfig: Value =
+        serde_json::from_str(&std::fs::read_to_string(&path).unwrap()).unwrap();
     kubeconfig["clusters"][0]["cluster"]["proxy-url"] = format!("http://{}", proxy.address).into();
     kubeconfig["clusters"][0]["cluster"]["server"] = "https://api.cluster.test".into();
     std::fs::write(&path, kubeconfig.to_string()).unwrap();
-    let api = connect(&flags(path), &env([("NO_PROXY", "*".into())]), None).await.unwrap();
-    let pod = PodRef { namespace: "shop".into(), name: "db-0".into(), container: "mariadb".into() };
+    let api = connect(&flags(path), &env([("NO_PROXY", "*".into())]), None)
+        .await
+        .unwrap();
+    let pod = PodRef {
+        namespace: "shop".into(),
+        name: "db-0".into(),
+        container: "mariadb".into(),
+    };
     let end = exec::exec(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await;
-    assert_eq!(end, exec::ExecEnd::Exited { code: 0, stdout: vec![], stderr: vec![] });
+    assert_eq!(
+        end,
+        exec::ExecEnd::Exited {
+            code: 0,
+            stdout: vec![],
+            stderr: vec![]
+        }
+    );
     assert_eq!(proxy.asked(), ["api.cluster.test:443"]);
 }
 
@@ -174,7 +252,11 @@ fn plugin(dir: &Path, status: &Value) -> Value {
 }
 
 fn runs(dir: &Path) -> usize {
-    std::fs::read_to_string(dir.join("runs")).unwrap().lines().filter(|line| *line == "run").count()
+    std::fs::read_to_string(dir.join("runs"))
+        .unwrap()
+        .lines()
+        .filter(|line| *line == "run")
+        .count()
 }
 
 fn path_env() -> BTreeMap<String, String> {
@@ -188,21 +270,39 @@ async fn a_credential_plugin_runs_once_for_many_requests() {
         no_items(request)
     })
     .await;
-    let user = plugin(server.dir(), &json!({ "token": "fresh", "expirationTimestamp": "2999-01-01T00:00:00Z" }));
-    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None).await.unwrap();
+    let user = plugin(
+        server.dir(),
+        &json!({ "token": "fresh", "expirationTimestamp": "2999-01-01T00:00:00Z" }),
+    );
+    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
+        .await
+        .unwrap();
     let (one, two, three) = tokio::join!(try_out(&api), try_out(&api), try_out(&api));
     assert_eq!((one, two, three), (Ok(()), Ok(()), Ok(())));
     assert_eq!(runs(server.dir()), 1);
-    let info: Value = serde_json::from_str(&std::fs::read_to_string(server.dir().join("info")).unwrap()).unwrap();
-    assert_eq!(info["spec"], json!({ "interactive": false, "cluster": { "server": server.url() } }));
-    assert!(std::fs::read_to_string(server.dir().join("runs")).unwrap().contains("hello"));
+    let info: Value =
+        serde_json::from_str(&std::fs::read_to_string(server.dir().join("info")).unwrap()).unwrap();
+    assert_eq!(
+        info["spec"],
+        json!({ "interactive": false, "cluster": { "server": server.url() } })
+    );
+    assert!(
+        std::fs::read_to_string(server.dir().join("runs"))
+            .unwrap()
+            .contains("hello")
+    );
 }
 
 #[tokio::test]
 async fn a_token_about_to_expire_is_renewed() {
     let server = Server::start(no_items).await;
-    let user = plugin(server.dir(), &json!({ "token": "short", "expirationTimestamp": "2020-01-01T00:00:00Z" }));
-    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None).await.unwrap();
+    let user = plugin(
+        server.dir(),
+        &json!({ "token": "short", "expirationTimestamp": "2020-01-01T00:00:00Z" }),
+    );
+    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
+        .await
+        .unwrap();
     assert_eq!(runs(server.dir()), 1);
     assert_eq!(try_out(&api).await, Ok(()));
     assert!(runs(server.dir()) > 1);
@@ -211,11 +311,20 @@ async fn a_token_about_to_expire_is_renewed() {
 /// A plugin whose every run gives another credential: `token-1`, `token-2` … or certificates.
 fn changing(dir: &Path, certificate: Option<(&str, &str)>) -> Value {
     let status = match certificate {
-        Some((certificate, key)) => json!({ "clientCertificateData": certificate, "clientKeyData": key }),
+        Some((certificate, key)) => {
+            json!({ "clientCertificateData": certificate, "clientKeyData": key })
+        }
         None => json!({ "token": "token-RUN" }),
     };
-    std::fs::write(dir.join("answer.json"), json!({ "status": status }).to_string()).unwrap();
-    let script = format!("echo run >> {0}/runs; sed \"s/RUN/$(($(wc -l <{0}/runs)))/\" {0}/answer.json", dir.display());
+    std::fs::write(
+        dir.join("answer.json"),
+        json!({ "status": status }).to_string(),
+    )
+    .unwrap();
+    let script = format!(
+        "echo run >> {0}/runs; sed \"s/RUN/$(($(wc -l <{0}/runs)))/\" {0}/answer.json",
+        dir.display()
+    );
     json!({ "exec": {
         "apiVersion": "client.authentication.k8s.io/v1", "command": "sh", "args": ["-c", script], "interactiveMode": "Never",
     }})
@@ -232,21 +341,50 @@ async fn a_credential_that_is_not_accepted_any_more_is_replaced() {
         if request.header("authorization") != [format!("Bearer token-{}", valid.lock().unwrap())] {
             return Answer::error(401, "Unauthorized");
         }
-        if request.path.ends_with("/exec") { Answer::exec(|exec| exec.exit(0)) } else { no_items(request) }
+        if request.path.ends_with("/exec") {
+            Answer::exec(|exec| exec.exit(0))
+        } else {
+            no_items(request)
+        }
     })
     .await;
-    let api = connect(&flags(server.kubeconfig_with(changing(server.dir(), None))), &path_env(), None).await.unwrap();
+    let api = connect(
+        &flags(server.kubeconfig_with(changing(server.dir(), None))),
+        &path_env(),
+        None,
+    )
+    .await
+    .unwrap();
     assert_eq!(try_out(&api).await, Ok(()));
     let end = || *accepted.lock().unwrap() += 1;
     end();
     let (one, two) = tokio::join!(try_out(&api), try_out(&api));
-    assert_eq!((one, two, runs(server.dir())), (Ok(()), Ok(()), 2), "one run for both");
+    assert_eq!(
+        (one, two, runs(server.dir())),
+        (Ok(()), Ok(()), 2),
+        "one run for both"
+    );
     end();
-    assert!(create(&api, Resource::Pods, "shop", &json!({}), false).await.is_ok());
+    assert!(
+        create(&api, Resource::Pods, "shop", &json!({}), false)
+            .await
+            .is_ok()
+    );
     end();
-    let pod = PodRef { namespace: "shop".into(), name: "db-0".into(), container: "mariadb".into() };
+    let pod = PodRef {
+        namespace: "shop".into(),
+        name: "db-0".into(),
+        container: "mariadb".into(),
+    };
     let ended = exec::exec(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await;
-    assert_eq!(ended, exec::ExecEnd::Exited { code: 0, stdout: vec![], stderr: vec![] });
+    assert_eq!(
+        ended,
+        exec::ExecEnd::Exited {
+            code: 0,
+            stdout: vec![],
+            stderr: vec![]
+        }
+    );
     // If the new credential is refused as well, the request fails.
     *accepted.lock().unwrap() = 99;
     assert!(failed(try_out(&api).await).contains("does not accept your credentials: Unauthorized"));
@@ -264,12 +402,27 @@ async fn a_watch_continues_after_a_token_has_expired() {
         }
         let with = request.header("authorization").concat();
         heard.send(with.clone()).unwrap();
-        if with == "Bearer token-2" { Answer::Hang } else { Answer::error(401, "Unauthorized") }
+        if with == "Bearer token-2" {
+            Answer::Hang
+        } else {
+            Answer::error(401, "Unauthorized")
+        }
     })
     .await;
-    let api = connect(&flags(server.kubeconfig_with(changing(server.dir(), None))), &path_env(), None).await.unwrap();
+    let api = connect(
+        &flags(server.kubeconfig_with(changing(server.dir(), None))),
+        &path_env(),
+        None,
+    )
+    .await
+    .unwrap();
     let clock = Clock::Fixed(jiff::Timestamp::UNIX_EPOCH);
-    let watcher = Watcher { reach: Reach::new(&api, clock), api, clock, changed: std::sync::Arc::default() };
+    let watcher = Watcher {
+        reach: Reach::new(&api, clock),
+        api,
+        clock,
+        changed: std::sync::Arc::default(),
+    };
     let nodes = watcher.nodes(None);
     for token in ["Bearer token-1", "Bearer token-2"] {
         let next = tokio::time::timeout(Duration::from_secs(5), watched.recv()).await;
@@ -281,16 +434,26 @@ async fn a_watch_continues_after_a_token_has_expired() {
 #[tokio::test]
 async fn a_certificate_that_is_not_accepted_any_more_is_replaced() {
     let refused = std::sync::atomic::AtomicBool::new(false);
-    let handler = move |request: &Request| match refused.swap(true, std::sync::atomic::Ordering::Relaxed) {
-        false => Answer::error(401, "Unauthorized"),
-        true => no_items(request),
-    };
-    let server = Server::builder().tls(Certificates::for_name("127.0.0.1")).start(handler).await;
+    let handler =
+        move |request: &Request| match refused.swap(true, std::sync::atomic::Ordering::Relaxed) {
+            false => Answer::error(401, "Unauthorized"),
+            true => no_items(request),
+        };
+    let server = Server::builder()
+        .tls(Certificates::for_name("127.0.0.1"))
+        .start(handler)
+        .await;
     let (certificate, key) = Certificates::client();
     let user = changing(server.dir(), Some((&certificate, &key)));
-    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None).await.unwrap();
+    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
+        .await
+        .unwrap();
     assert_eq!((try_out(&api).await, runs(server.dir())), (Ok(()), 2));
-    assert_eq!(server.connections(), 2, "a certificate belongs to its connection");
+    assert_eq!(
+        server.connections(),
+        2,
+        "a certificate belongs to its connection"
+    );
 }
 
 #[tokio::test]
@@ -302,15 +465,27 @@ async fn a_read_is_repeated_when_the_server_asks_for_it_and_a_write_is_not() {
         let mut seen = seen.lock().unwrap();
         seen.push(request.method.clone());
         let code = if seen.len() == 1 { 429 } else { 503 };
-        if seen.len() == 3 { no_items(request) } else { Answer::Later(code, u64::from(seen.len() > 4) * 60) }
+        if seen.len() == 3 {
+            no_items(request)
+        } else {
+            Answer::Later(code, u64::from(seen.len() > 4) * 60)
+        }
     })
     .await;
-    let api = server.api_with(|flags| flags.request_timeout = Some(Duration::from_secs(5))).await;
+    let api = server
+        .api_with(|flags| flags.request_timeout = Some(Duration::from_secs(5)))
+        .await;
     assert_eq!(try_out(&api).await, Ok(()));
     assert_eq!(*asked.lock().unwrap(), ["GET", "GET", "GET"]);
-    let denied = create(&api, Resource::Pods, "shop", &json!({}), false).await.unwrap_err();
+    let denied = create(&api, Resource::Pods, "shop", &json!({}), false)
+        .await
+        .unwrap_err();
     assert!(matches!(denied, Denied::Lost(_)), "{denied:?}");
-    assert_eq!(asked.lock().unwrap().len(), 4, "the client has to check whether it was done");
+    assert_eq!(
+        asked.lock().unwrap().len(),
+        4,
+        "the client has to check whether it was done"
+    );
     // The server asks for a longer delay than a request may take: its error is returned.
     assert!(failed(try_out(&api).await).contains("answered 503"));
     assert_eq!(asked.lock().unwrap().len(), 5);
@@ -318,10 +493,18 @@ async fn a_read_is_repeated_when_the_server_asks_for_it_and_a_write_is_not() {
 
 #[tokio::test]
 async fn a_plugin_may_give_a_certificate() {
-    let server = Server::builder().tls(Certificates::for_name("127.0.0.1")).start(no_items).await;
+    let server = Server::builder()
+        .tls(Certificates::for_name("127.0.0.1"))
+        .start(no_items)
+        .await;
     let (certificate, key) = Certificates::client();
-    let user = plugin(server.dir(), &json!({ "clientCertificateData": certificate, "clientKeyData": key }));
-    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None).await.unwrap();
+    let user = plugin(
+        server.dir(),
+        &json!({ "clientCertificateData": certificate, "clientKeyData": key }),
+    );
+    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
+        .await
+        .unwrap();
     assert_eq!(try_out(&api).await, Ok(()));
     assert_eq!(runs(server.dir()), 1);
 }
@@ -335,7 +518,10 @@ async fn a_plugin_that_fails_is_quoted() {
     };
     for (user, message, hint) in [
         (
-            entry("sh", "echo first >&2; echo 'token expired, log in' >&2; exit 4"),
+            entry(
+                "sh",
+                "echo first >&2; echo 'token expired, log in' >&2; exit 4",
+            ),
             "the credential plugin sh failed (exit status: 4): token expired, log in",
             None,
         ),
@@ -344,18 +530,31 @@ async fn a_plugin_that_fails_is_quoted() {
             "the credential plugin no-such-login cannot be run: No such file or directory (os error 2)",
             Some("install the login tool"),
         ),
-        (entry("sh", "echo no json"), "the output of the credential plugin sh cannot be used: it is not an ExecCredential", None),
+        (
+            entry("sh", "echo no json"),
+            "the output of the credential plugin sh cannot be used: it is not an ExecCredential",
+            None,
+        ),
         (
             entry("sh", "echo '{\"status\": {}}'"),
             "the output of the credential plugin sh cannot be used: it has neither a token nor a certificate with its key",
             None,
         ),
     ] {
-        let failure = connect(&flags(server.kubeconfig_with(user)), &path_env(), None).await.err().unwrap();
-        assert_eq!((failure.kind, failure.message.as_str()), (Kind::Unauthorized, message));
+        let failure = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
+            .await
+            .err()
+            .unwrap();
+        assert_eq!(
+            (failure.kind, failure.message.as_str()),
+            (Kind::Unauthorized, message)
+        );
         assert_eq!(failure.hint.as_deref(), hint);
     }
     // With a token on the command line the plugin is not required.
-    let with_token = ConnectionFlags { token: Some("t".into()), ..flags(server.kubeconfig_with(entry("no-such-login", ""))) };
+    let with_token = ConnectionFlags {
+        token: Some("t".into()),
+        ..flags(server.kubeconfig_with(entry("no-such-login", "")))
+    };
     assert!(plain(&with_token).await.is_ok());
 }

@@ -34,8 +34,13 @@ fn act(cluster: &mut Cluster, words: &[&str]) {
         // Each of these pods is in a network partition of its own; the others stay together.
         ["cut", pods @ ..] => {
             let alone: Vec<u32> = pods.iter().map(|pod| ordinal(pod)).collect();
-            let together: Vec<u32> = (0..cluster.replicas).filter(|ordinal| !alone.contains(ordinal)).collect();
-            let sides: Vec<&[u32]> = [together.as_slice()].into_iter().chain(alone.chunks(1)).collect();
+            let together: Vec<u32> = (0..cluster.replicas)
+                .filter(|ordinal| !alone.contains(ordinal))
+                .collect();
+            let sides: Vec<&[u32]> = [together.as_slice()]
+                .into_iter()
+                .chain(alone.chunks(1))
+                .collect();
             cluster.as_galera().cut(&sides);
         }
         ["heal"] => cluster.as_galera().heal(),
@@ -63,21 +68,35 @@ fn probe(world: &Shared) {
 
 async fn look(server: &Server) -> Vec<String> {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
-    let (mut process, captured) = Process::captured(["status", "db", "-n", "shop", "-o", "json"], now);
-    process.env.insert("KUBECONFIG".into(), server.kubeconfig().display().to_string());
+    let (mut process, captured) =
+        Process::captured(["status", "db", "-n", "shop", "-o", "json"], now);
+    process.env.insert(
+        "KUBECONFIG".into(),
+        server.kubeconfig().display().to_string(),
+    );
     // The program has an event loop of its own.
-    tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code()).await.unwrap();
+    tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
+        .await
+        .unwrap();
     reduce::reduce(&serde_json::from_str(&captured.stdout()).unwrap())
 }
 
 #[tokio::test]
 async fn the_world_is_like_galera() {
-    keeps(include_str!("contract/galera.txt"), Cluster::galera("shop", "db", 3)).await;
+    keeps(
+        include_str!("contract/galera.txt"),
+        Cluster::galera("shop", "db", 3),
+    )
+    .await;
 }
 
 #[tokio::test]
 async fn the_world_is_like_replication() {
-    keeps(include_str!("contract/replication.txt"), Cluster::replication("shop", "db", 3)).await;
+    keeps(
+        include_str!("contract/replication.txt"),
+        Cluster::replication("shop", "db", 3),
+    )
+    .await;
 }
 
 /// The program sends both requests of a check at once.
@@ -91,9 +110,15 @@ fn a_rollout_looks_the_same_whichever_request_of_a_check_arrives_first() {
         body: vec![],
     };
     let names: Vec<String> = (0..9).map(|ordinal| format!("db-{ordinal}")).collect();
-    let selector = format!("statefulset.kubernetes.io/pod-name in ({})", names.join(","));
+    let selector = format!(
+        "statefulset.kubernetes.io/pod-name in ({})",
+        names.join(",")
+    );
     let set = get("/apis/apps/v1/namespaces/shop/statefulsets/db", vec![]);
-    let pods = get("/api/v1/namespaces/shop/pods", vec![("labelSelector".into(), selector)]);
+    let pods = get(
+        "/api/v1/namespaces/shop/pods",
+        vec![("labelSelector".into(), selector)],
+    );
     let rollout = |is_set_first: fn(u32) -> bool| {
         let world = World::with([Cluster::galera("shop", "db", 3).controlled(true)]);
         world.lock().cluster("db").set_image("mariadb:11.8.9");
@@ -101,10 +126,24 @@ fn a_rollout_looks_the_same_whichever_request_of_a_check_arrives_first() {
             Answer::Json(object) => object,
             _ => panic!("no object"),
         };
-        let check = |number| if is_set_first(number) { (read(&set), read(&pods)).1 } else { (read(&pods), read(&set)).0 };
-        (0..12).map(|number| check(number)["items"].to_string()).collect::<Vec<_>>()
+        let check = |number| {
+            if is_set_first(number) {
+                (read(&set), read(&pods)).1
+            } else {
+                (read(&pods), read(&set)).0
+            }
+        };
+        (0..12)
+            .map(|number| check(number)["items"].to_string())
+            .collect::<Vec<_>>()
     };
     let usual = rollout(|_| true);
-    assert!(usual.windows(2).any(|pair| pair[0] != pair[1]), "no pod was replaced");
-    assert!(rollout(|number| number % 2 == 1) == usual, "the program would miss a pod that is being deleted");
+    assert!(
+        usual.windows(2).any(|pair| pair[0] != pair[1]),
+        "no pod was replaced"
+    );
+    assert!(
+        rollout(|number| number % 2 == 1) == usual,
+        "the program would miss a pod that is being deleted"
+    );
 }

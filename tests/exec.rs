@@ -13,11 +13,19 @@ const LIMIT: Duration = Duration::from_secs(5);
 const MAX: usize = 1 << 20;
 
 fn pod() -> PodRef {
-    PodRef { namespace: "shop".into(), name: "db-0".into(), container: "mariadb".into() }
+    PodRef {
+        namespace: "shop".into(),
+        name: "db-0".into(),
+        container: "mariadb".into(),
+    }
 }
 
 /// Runs `sh -s` with `stdin` against a container that behaves as `container` says.
-async fn run<F>(protocol: Protocol, stdin: &[u8], container: impl Fn(Exec) -> F + Clone + Send + Sync + 'static) -> ExecEnd
+async fn run<F>(
+    protocol: Protocol,
+    stdin: &[u8],
+    container: impl Fn(Exec) -> F + Clone + Send + Sync + 'static,
+) -> ExecEnd
 where
     F: Future<Output = ()> + Send + 'static,
 {
@@ -34,8 +42,19 @@ async fn run_limited<F>(
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let server = Server::builder().protocol(protocol).start(move |_| Answer::exec(container.clone())).await;
-    exec(&server.api().await, &pod(), &["sh", "-s"], stdin, limit, max).await
+    let server = Server::builder()
+        .protocol(protocol)
+        .start(move |_| Answer::exec(container.clone()))
+        .await;
+    exec(
+        &server.api().await,
+        &pod(),
+        &["sh", "-s"],
+        stdin,
+        limit,
+        max,
+    )
+    .await
 }
 
 /// Runs against a server that refuses.
@@ -45,7 +64,11 @@ async fn refused(answer: impl Fn() -> Answer + Send + Sync + 'static) -> ExecEnd
 }
 
 fn exited(code: i32, stdout: &str, stderr: &str) -> ExecEnd {
-    ExecEnd::Exited { code, stdout: stdout.into(), stderr: stderr.into() }
+    ExecEnd::Exited {
+        code,
+        stdout: stdout.into(),
+        stderr: stderr.into(),
+    }
 }
 
 #[tokio::test]
@@ -106,17 +129,29 @@ async fn stdin_that_is_not_read_does_not_stop_the_output() {
 #[tokio::test]
 async fn much_output_arrives_quickly_and_whole() {
     let started = Instant::now();
-    let end = run_limited(Protocol::V5, b"", Duration::from_secs(20), 32 << 20, |mut exec| async move {
-        for _ in 0..20 {
-            exec.stdout(vec![b'x'; 1 << 20]).await;
-        }
-        exec.exit(0).await;
-    });
+    let end = run_limited(
+        Protocol::V5,
+        b"",
+        Duration::from_secs(20),
+        32 << 20,
+        |mut exec| async move {
+            for _ in 0..20 {
+                exec.stdout(vec![b'x'; 1 << 20]).await;
+            }
+            exec.exit(0).await;
+        },
+    );
     match end.await {
-        ExecEnd::Exited { code: 0, stdout, .. } => assert_eq!(stdout.len(), 20 << 20),
+        ExecEnd::Exited {
+            code: 0, stdout, ..
+        } => assert_eq!(stdout.len(), 20 << 20),
         other => panic!("{other:?}"),
     }
-    assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
+    assert!(
+        started.elapsed() < Duration::from_secs(10),
+        "{:?}",
+        started.elapsed()
+    );
 }
 
 #[tokio::test]
@@ -127,7 +162,12 @@ async fn more_output_than_allowed_is_cut_off_and_said() {
         }
         exec.exit(0).await;
     });
-    assert_eq!(end.await, ExecEnd::Lost(Why::Failed("it wrote more than 1048576 bytes and was stopped".into())));
+    assert_eq!(
+        end.await,
+        ExecEnd::Lost(Why::Failed(
+            "it wrote more than 1048576 bytes and was stopped".into()
+        ))
+    );
 }
 
 #[tokio::test]
@@ -165,9 +205,27 @@ async fn the_last_line_is_the_end_whenever_the_exit_code_comes() {
     });
     let server = server.await;
     let started = Instant::now();
-    let end = exec_until(&server.api().await, &pod(), &["sh"], b"", "the end", LIMIT, MAX).await;
-    assert_eq!(end, ExecEnd::Complete { stdout: b"not the end\nthe end yet\nthe end\n".to_vec() });
-    assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
+    let end = exec_until(
+        &server.api().await,
+        &pod(),
+        &["sh"],
+        b"",
+        "the end",
+        LIMIT,
+        MAX,
+    )
+    .await;
+    assert_eq!(
+        end,
+        ExecEnd::Complete {
+            stdout: b"not the end\nthe end yet\nthe end\n".to_vec()
+        }
+    );
+    assert!(
+        started.elapsed() < Duration::from_secs(1),
+        "{:?}",
+        started.elapsed()
+    );
 }
 
 #[tokio::test]
@@ -178,7 +236,16 @@ async fn without_its_last_line_a_script_ends_as_any_command() {
             exec.exit(3).await;
         })
     });
-    let end = exec_until(&server.await.api().await, &pod(), &["sh"], b"", "the end", LIMIT, MAX).await;
+    let end = exec_until(
+        &server.await.api().await,
+        &pod(),
+        &["sh"],
+        b"",
+        "the end",
+        LIMIT,
+        MAX,
+    )
+    .await;
     assert_eq!(end, exited(3, "half of the end", ""));
 }
 
@@ -188,7 +255,12 @@ async fn an_end_without_exit_code_is_lost_whatever_was_written() {
         exec.stdout("half").await;
         exec.close().await;
     });
-    assert_eq!(close.await, ExecEnd::Lost(Why::Failed("no exit code arrived: the connection was closed".into())));
+    assert_eq!(
+        close.await,
+        ExecEnd::Lost(Why::Failed(
+            "no exit code arrived: the connection was closed".into()
+        ))
+    );
     let reset = run(Protocol::V5, b"", |mut exec| async move {
         exec.stdout(vec![b'x'; 20_000]).await;
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -196,7 +268,10 @@ async fn an_end_without_exit_code_is_lost_whatever_was_written() {
     });
     match reset.await {
         ExecEnd::Lost(Why::Failed(message)) => {
-            assert!(message.starts_with("no exit code arrived: the connection broke"), "{message}");
+            assert!(
+                message.starts_with("no exit code arrived: the connection broke"),
+                "{message}"
+            );
         }
         other => panic!("{other:?}"),
     }
@@ -221,30 +296,54 @@ async fn no_response_costs_the_deadline_and_no_more() {
     let server = Server::start(|_| Answer::Hang).await;
     let before_upgrade = exec(&server.api().await, &pod(), &["true"], b"", limit, MAX).await;
     assert_eq!(before_upgrade, ExecEnd::Lost(Why::TimedOut(limit)));
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    assert!(
+        started.elapsed() < Duration::from_secs(2),
+        "{:?}",
+        started.elapsed()
+    );
 }
 
 #[tokio::test]
 async fn a_refusal_names_the_permission_or_the_servers_reason() {
-    let forbidden = refused(|| Answer::error(403, "pods \"db-0\" is forbidden: User \"eve\" cannot get resource \"pods/exec\""));
-    assert_eq!(forbidden.await, ExecEnd::Refused(Why::Forbidden("get pods/exec in namespace shop".into())));
+    let forbidden = refused(|| {
+        Answer::error(
+            403,
+            "pods \"db-0\" is forbidden: User \"eve\" cannot get resource \"pods/exec\"",
+        )
+    });
+    assert_eq!(
+        forbidden.await,
+        ExecEnd::Refused(Why::Forbidden("get pods/exec in namespace shop".into()))
+    );
     for (code, words) in [
         (404, "pods \"db-0\" not found"),
         (400, "container mariadb is not valid for pod db-0"),
         (400, "pod db-0 does not have a host assigned"),
-        (500, "unable to upgrade connection: container not found (\"mariadb\")"),
+        (
+            500,
+            "unable to upgrade connection: container not found (\"mariadb\")",
+        ),
     ] {
         let end = refused(move || Answer::error(code, words)).await;
-        assert_eq!(end, ExecEnd::Refused(Why::NotRunning(words.into())), "{code}");
+        assert_eq!(
+            end,
+            ExecEnd::Refused(Why::NotRunning(words.into())),
+            "{code}"
+        );
     }
     for code in [401, 409, 429, 500, 503] {
         match refused(move || Answer::error(code, "no")).await {
-            ExecEnd::Refused(Why::Failed(message)) => assert!(message.ends_with(": no"), "{code}: {message}"),
+            ExecEnd::Refused(Why::Failed(message)) => {
+                assert!(message.ends_with(": no"), "{code}: {message}")
+            }
             other => panic!("{code}: {other:?}"),
         }
     }
     // A gateway may have passed the request on before it gave up.
-    assert!(matches!(refused(|| Answer::Page(504, "<html>gateway</html>")).await, ExecEnd::Lost(Why::Failed(_))));
+    assert!(matches!(
+        refused(|| Answer::Page(504, "<html>gateway</html>")).await,
+        ExecEnd::Lost(Why::Failed(_))
+    ));
 }
 
 #[tokio::test]
@@ -263,10 +362,15 @@ async fn an_error_of_the_runtime_after_the_upgrade_shows_whether_it_ran() {
 #[tokio::test]
 async fn a_refused_connection_means_that_nothing_ran() {
     let server = Server::start(|_| Answer::Hang).await;
-    let gone = server.api_with(|flags| flags.server = Some("http://127.0.0.1:1".into())).await;
+    let gone = server
+        .api_with(|flags| flags.server = Some("http://127.0.0.1:1".into()))
+        .await;
     match exec(&gone, &pod(), &["true"], b"", LIMIT, MAX).await {
         ExecEnd::Refused(Why::Failed(message)) => {
-            assert!(message.starts_with("no connection to the API server http://127.0.0.1:1: "), "{message}");
+            assert!(
+                message.starts_with("no connection to the API server http://127.0.0.1:1: "),
+                "{message}"
+            );
         }
         other => panic!("{other:?}"),
     }
@@ -290,14 +394,25 @@ async fn the_container_is_named_and_the_users_identity_is_sent() {
         flags.as_groups = vec!["a".into(), "b".into()];
         flags.as_uid = Some("7".into());
     });
-    let end = exec(&api.await, &pod(), &["sh", "-c", "cat; exit 3"], b"", LIMIT, MAX).await;
+    let end = exec(
+        &api.await,
+        &pod(),
+        &["sh", "-c", "cat; exit 3"],
+        b"",
+        LIMIT,
+        MAX,
+    )
+    .await;
     assert_eq!(end, exited(3, "", ""));
 }
 
 #[tokio::test]
 async fn a_name_that_would_change_the_path_is_not_sent() {
     let server = Server::start(|_| Answer::Hang).await;
-    let odd = PodRef { name: "db-0/../../secrets".into(), ..pod() };
+    let odd = PodRef {
+        name: "db-0/../../secrets".into(),
+        ..pod()
+    };
     let end = exec(&server.api().await, &odd, &["true"], b"", LIMIT, MAX).await;
     assert!(matches!(end, ExecEnd::Refused(Why::Failed(_))), "{end:?}");
     assert_eq!(server.log().len(), 0);

@@ -43,7 +43,11 @@ async fn shown(world: &Shared, more: &[&str]) -> String {
 async fn document(world: &Shared, more: &[&str]) -> (u8, Value) {
     let server = world.serve().await;
     let run = run(&server, &args(&[more, &["-o", "json"]].concat())).await;
-    (run.exit, serde_json::from_str(&run.stdout).unwrap_or_else(|why| panic!("{why}: {}{}", run.stdout, run.stderr)))
+    (
+        run.exit,
+        serde_json::from_str(&run.stdout)
+            .unwrap_or_else(|why| panic!("{why}: {}{}", run.stdout, run.stderr)),
+    )
 }
 
 fn assert_nothing_is_left(world: &Shared) {
@@ -53,7 +57,10 @@ fn assert_nothing_is_left(world: &Shared) {
 #[tokio::test]
 async fn a_primary_component_needs_no_election_and_no_helper() {
     let world = galera(|cluster| cluster.crash_loop(2));
-    insta::assert_snapshot!("not_needed", shown(&world, &["--recover-positions", "--yes"]).await);
+    insta::assert_snapshot!(
+        "not_needed",
+        shown(&world, &["--recover-positions", "--yes"]).await
+    );
     assert!(world.lock().helpers.created.is_empty());
 }
 
@@ -75,7 +82,10 @@ async fn the_last_to_leave_is_elected_in_every_form_of_output() {
     assert_eq!(json["members"][0]["position"]["from"], "grastate");
     let world = stopped();
     let server = world.serve().await;
-    assert_eq!(run(&server, &args(&["--yes", "-o", "name"])).await.stdout, "pod/db-0\n");
+    assert_eq!(
+        run(&server, &args(&["--yes", "-o", "name"])).await.stdout,
+        "pod/db-0\n"
+    );
 }
 
 #[tokio::test]
@@ -83,16 +93,34 @@ async fn after_a_crash_positions_are_recovered_and_the_furthest_is_elected() {
     let world = killed();
     insta::assert_snapshot!("killed_inspected", shown(&world, &["--yes"]).await);
     assert_nothing_is_left(&world);
-    insta::assert_snapshot!("killed_recovered", shown(&world, &["--yes", "--recover-positions"]).await);
+    insta::assert_snapshot!(
+        "killed_recovered",
+        shown(&world, &["--yes", "--recover-positions"]).await
+    );
     assert_nothing_is_left(&world);
     let world = world.lock();
     // Files first, of all; then positions (safety A4).
-    let kinds: Vec<&str> = world.helpers.created.iter().rev().take(6).rev().map(kind).collect();
-    assert_eq!(kinds, ["inspect", "inspect", "inspect", "recover", "recover", "recover"]);
+    let kinds: Vec<&str> = world
+        .helpers
+        .created
+        .iter()
+        .rev()
+        .take(6)
+        .rev()
+        .map(kind)
+        .collect();
+    assert_eq!(
+        kinds,
+        [
+            "inspect", "inspect", "inspect", "recover", "recover", "recover"
+        ]
+    );
 }
 
 fn kind(job: &Value) -> &str {
-    job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str().unwrap()
+    job["metadata"]["labels"]["kubectl-mariadb/helper"]
+        .as_str()
+        .unwrap()
 }
 
 #[tokio::test]
@@ -107,7 +135,11 @@ async fn a_position_in_the_log_of_the_last_start_needs_no_recovery() {
         }
     });
     let (exit, json) = document(&world, &[]).await;
-    assert_eq!((exit, &json["members"][1]["position"]["from"]), (0, &Value::from("startLog")), "{json:#}");
+    assert_eq!(
+        (exit, &json["members"][1]["position"]["from"]),
+        (0, &Value::from("startLog")),
+        "{json:#}"
+    );
     assert!(world.lock().helpers.created.is_empty());
 }
 
@@ -127,10 +159,21 @@ async fn the_question_is_answered_with_yes_or_no() {
     assert!(world.lock().helpers.created.is_empty());
     // One question for reading, another one for recovering.
     let both = run_at_terminal(&server, &args(&["--recover-positions"]), "y\ny\n").await;
-    assert_eq!((both.exit, both.stderr.matches("[y/N]").count()), (0, 2), "{}", both.text(&server));
+    assert_eq!(
+        (both.exit, both.stderr.matches("[y/N]").count()),
+        (0, 2),
+        "{}",
+        both.text(&server)
+    );
     let first = run_at_terminal(&server, &args(&["--recover-positions"]), "yes\nno\n").await;
     assert_eq!(first.exit, 7, "{}", first.text(&server));
-    let recovers = world.lock().helpers.created.iter().filter(|job| kind(job) == "recover").count();
+    let recovers = world
+        .lock()
+        .helpers
+        .created
+        .iter()
+        .filter(|job| kind(job) == "recover")
+        .count();
     assert_eq!(recovers, 3, "only those of the second run");
     assert_nothing_is_left(&world);
 }
@@ -139,21 +182,31 @@ async fn the_question_is_answered_with_yes_or_no() {
 async fn a_dry_run_creates_nothing() {
     let world = killed();
     insta::assert_snapshot!("dry_run_client", shown(&world, &["--dry-run"]).await);
-    insta::assert_snapshot!("dry_run_server", shown(&world, &["--dry-run=server", "--recover-positions"]).await);
+    insta::assert_snapshot!(
+        "dry_run_server",
+        shown(&world, &["--dry-run=server", "--recover-positions"]).await
+    );
     assert!(world.lock().helpers.created.is_empty());
 }
 
 #[tokio::test]
 async fn what_the_api_server_would_not_take_is_found_before_anything_is_created() {
     let world = killed();
-    world.lock().helpers.quota =
-        Some("pods \"db-0-inspect\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=3");
+    world.lock().helpers.quota = Some(
+        "pods \"db-0-inspect\" is forbidden: exceeded quota: small, requested: pods=1, used: pods=3",
+    );
     insta::assert_snapshot!("quota", shown(&world, &["--yes"]).await);
     world.lock().helpers.quota = None;
     world.lock().helpers.injects = Some("istio-proxy");
     let (exit, json) = document(&world, &["--yes"]).await;
     assert_eq!((exit, &json["stopped"]), (4, &Value::from("denied")));
-    assert!(json["helpers"][0]["denied"]["message"].as_str().unwrap().contains("istio-proxy"), "{json:#}");
+    assert!(
+        json["helpers"][0]["denied"]["message"]
+            .as_str()
+            .unwrap()
+            .contains("istio-proxy"),
+        "{json:#}"
+    );
     world.lock().helpers.injects = None;
     world.lock().denied.insert("create pods");
     insta::assert_snapshot!("no_right_to_create", shown(&world, &["--yes"]).await);
@@ -169,18 +222,38 @@ async fn missing_permissions_to_read_are_named() {
     let world = stopped();
     world.lock().denied.insert("list persistentvolumeclaims");
     let (exit, json) = document(&world, &["--yes"]).await;
-    assert_eq!((exit, &json["election"]["reasons"][0]["reason"]), (8, &Value::from("VolumesUnseen")));
+    assert_eq!(
+        (exit, &json["election"]["reasons"][0]["reason"]),
+        (8, &Value::from("VolumesUnseen"))
+    );
 }
 
 #[tokio::test]
 async fn a_foreign_history_and_an_incomplete_sst_are_reported() {
     let foreign = stopped();
-    foreign.lock().cluster("db").as_galera().put_foreign(2, 90_000);
+    foreign
+        .lock()
+        .cluster("db")
+        .as_galera()
+        .put_foreign(2, 90_000);
     insta::assert_snapshot!("two_histories", shown(&foreign, &["--yes"]).await);
     let half = killed();
-    half.lock().cluster("db").member(1).markers.push("sst_in_progress".to_owned());
-    insta::assert_snapshot!("half_copy", shown(&half, &["--yes", "--recover-positions"]).await);
-    let recovers = half.lock().helpers.created.iter().filter(|job| kind(job) == "recover").count();
+    half.lock()
+        .cluster("db")
+        .member(1)
+        .markers
+        .push("sst_in_progress".to_owned());
+    insta::assert_snapshot!(
+        "half_copy",
+        shown(&half, &["--yes", "--recover-positions"]).await
+    );
+    let recovers = half
+        .lock()
+        .helpers
+        .created
+        .iter()
+        .filter(|job| kind(job) == "recover")
+        .count();
     assert_eq!(recovers, 2, "never in an incomplete SST (safety A4)");
 }
 
@@ -189,8 +262,18 @@ async fn a_volume_that_is_gone_forbids_recovery_and_choice() {
     let world = killed();
     world.lock().cluster("db").member(2).has_claim = false;
     world.lock().cluster("db").replicas = 3;
-    insta::assert_snapshot!("volume_gone", shown(&world, &["--yes", "--recover-positions"]).await);
-    assert!(world.lock().helpers.created.iter().all(|job| kind(job) == "inspect"));
+    insta::assert_snapshot!(
+        "volume_gone",
+        shown(&world, &["--yes", "--recover-positions"]).await
+    );
+    assert!(
+        world
+            .lock()
+            .helpers
+            .created
+            .iter()
+            .all(|job| kind(job) == "inspect")
+    );
 }
 
 #[tokio::test]
@@ -204,7 +287,15 @@ async fn no_position_is_recovered_beside_a_server() {
     });
     let (exit, json) = document(&world, &["--yes", "--recover-positions"]).await;
     assert_eq!(exit, 4, "{json:#}");
-    assert!(world.lock().helpers.created.iter().all(|job| kind(job) != "recover"), "{json:#}");
+    assert!(
+        world
+            .lock()
+            .helpers
+            .created
+            .iter()
+            .all(|job| kind(job) != "recover"),
+        "{json:#}"
+    );
 }
 
 #[tokio::test]
@@ -218,9 +309,15 @@ async fn an_earlier_helper_is_deleted_if_it_has_ended_and_kept_if_not() {
     world.lock().helpers.leave(job, false);
     let (exit, json) = document(&world, &["--yes"]).await;
     assert_eq!(exit, 4);
-    let why = json["members"][0]["filesUnknown"]["message"].as_str().unwrap();
+    let why = json["members"][0]["filesUnknown"]["message"]
+        .as_str()
+        .unwrap();
     assert!(why.contains("of another command is running"), "{why}");
-    assert_eq!(world.lock().helpers.alive(), ["db-0-inspect"], "it is not ours to delete");
+    assert_eq!(
+        world.lock().helpers.alive(),
+        ["db-0-inspect"],
+        "it is not ours to delete"
+    );
 }
 
 #[tokio::test]
@@ -229,17 +326,30 @@ async fn a_job_without_a_uid_is_not_taken_for_one_that_was_made() {
     world.lock().helpers.nameless = true;
     let (exit, json) = document(&world, &["--yes"]).await;
     assert_eq!(exit, 4, "{json:#}");
-    let why = json["members"][0]["filesUnknown"]["message"].as_str().unwrap();
-    assert!(why.contains("db-0-inspect was created") && why.contains("contains no uid"), "{why}");
-    assert_eq!(world.lock().helpers.deleted, Vec::<String>::new(), "another one may have its name by now");
+    let why = json["members"][0]["filesUnknown"]["message"]
+        .as_str()
+        .unwrap();
+    assert!(
+        why.contains("db-0-inspect was created") && why.contains("contains no uid"),
+        "{why}"
+    );
+    assert_eq!(
+        world.lock().helpers.deleted,
+        Vec::<String>::new(),
+        "another one may have its name by now"
+    );
 }
 
 #[tokio::test]
 async fn recovery_that_fails_is_reported_with_its_reason() {
     let world = killed();
-    world.lock().helpers.recovery_log = Some("[ERROR] InnoDB: Unable to lock ./ibdata1 error: 11\n");
+    world.lock().helpers.recovery_log =
+        Some("[ERROR] InnoDB: Unable to lock ./ibdata1 error: 11\n");
     let (exit, json) = document(&world, &["--yes", "--recover-positions"]).await;
-    assert_eq!((exit, &json["members"][0]["positionUnknown"]), (4, &Value::from("another server uses the data directory")));
+    assert_eq!(
+        (exit, &json["members"][0]["positionUnknown"]),
+        (4, &Value::from("another server uses the data directory"))
+    );
     assert_nothing_is_left(&world);
 }
 
@@ -252,7 +362,11 @@ async fn the_deadline_ends_the_command_and_deletes_the_helpers() {
     let late: Run = run(&server, &args(&["--yes", "--timeout", "2s"])).await;
     assert_eq!(late.exit, 6, "{}", late.text(&server));
     assert!(began.elapsed() < Duration::from_secs(20));
-    assert!(late.stderr.contains("no helper pod is left in the cluster"), "{}", late.stderr);
+    assert!(
+        late.stderr.contains("no helper pod is left in the cluster"),
+        "{}",
+        late.stderr
+    );
     assert_nothing_is_left(&world);
 }
 
@@ -263,7 +377,12 @@ async fn a_job_whose_creation_was_cut_off_is_not_called_gone() {
     let server = world.serve().await;
     let late: Run = run(&server, &args(&["--yes", "--timeout", "2s"])).await;
     assert_eq!(late.exit, 6, "{}", late.text(&server));
-    assert!(late.stderr.contains("not removed yet: db-0-inspect, db-1-inspect, db-2-inspect, which end by"), "{}", late.stderr);
+    assert!(
+        late.stderr
+            .contains("not removed yet: db-0-inspect, db-1-inspect, db-2-inspect, which end by"),
+        "{}",
+        late.stderr
+    );
     assert_eq!(world.lock().helpers.deleted, Vec::<String>::new());
 }
 
@@ -276,11 +395,26 @@ async fn helpers_outlive_no_plugin() {
     assert_eq!(world.helpers.created.len(), 6);
     for job in &world.helpers.created {
         let spec = &job["spec"];
-        assert!(spec["activeDeadlineSeconds"].as_u64().is_some_and(|seconds| seconds <= 7200), "{spec:#}");
-        assert!(spec["ttlSecondsAfterFinished"].is_u64() && spec["backoffLimit"] == 0, "{spec:#}");
+        assert!(
+            spec["activeDeadlineSeconds"]
+                .as_u64()
+                .is_some_and(|seconds| seconds <= 7200),
+            "{spec:#}"
+        );
+        assert!(
+            spec["ttlSecondsAfterFinished"].is_u64() && spec["backoffLimit"] == 0,
+            "{spec:#}"
+        );
         assert_eq!(job["metadata"]["ownerReferences"][0]["uid"], "uid-shop-db");
-        assert!(job["metadata"]["ownerReferences"][0]["controller"].is_null(), "never adopted by the set");
-        assert_eq!(spec["template"]["metadata"]["labels"]["app"], Value::Null, "no Service selects it");
+        assert!(
+            job["metadata"]["ownerReferences"][0]["controller"].is_null(),
+            "never adopted by the set"
+        );
+        assert_eq!(
+            spec["template"]["metadata"]["labels"]["app"],
+            Value::Null,
+            "no Service selects it"
+        );
     }
 }
 
@@ -288,14 +422,25 @@ async fn helpers_outlive_no_plugin() {
 async fn other_clusters_and_wrong_names_are_one_sentence() {
     let world = World::with([Cluster::replication("shop", "db", 3)]);
     insta::assert_snapshot!("not_galera", shown(&world, &[]).await);
-    let several = World::with([Cluster::galera("shop", "db", 3), Cluster::galera("shop", "users", 3)]);
+    let several = World::with([
+        Cluster::galera("shop", "db", 3),
+        Cluster::galera("shop", "users", 3),
+    ]);
     let server = several.serve().await;
     let unnamed = run(&server, &["galera", "grastate", "-n", "shop"]).await;
     insta::assert_snapshot!("several", unnamed.text(&server));
     let plain = stopped();
     let server = plain.serve().await;
-    let called = run(&server, &["galera", "grastate", "mariadb/db", "-n", "shop", "--yes"]).await;
+    let called = run(
+        &server,
+        &["galera", "grastate", "mariadb/db", "-n", "shop", "--yes"],
+    )
+    .await;
     assert_eq!(called.exit, 1, "{}", called.text(&server));
-    assert!(called.stderr.contains("no MariaDB db is seen") && called.stderr.contains("sts/db"), "{}", called.stderr);
+    assert!(
+        called.stderr.contains("no MariaDB db is seen") && called.stderr.contains("sts/db"),
+        "{}",
+        called.stderr
+    );
     assert!(plain.lock().helpers.created.is_empty());
 }

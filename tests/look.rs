@@ -22,12 +22,21 @@ use crate::support::server::Server as FakeServer;
 use crate::support::world::{Cluster, ExecState, Node, Pod, Shared, Sql, World};
 
 fn depth() -> Depth {
-    Depth { exec: true, pod_timeout: Duration::from_secs(2), clock: Clock::Fixed(Timestamp::UNIX_EPOCH) }
+    Depth {
+        exec: true,
+        pod_timeout: Duration::from_secs(2),
+        clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
+    }
 }
 
 async fn look(server: &FakeServer) -> Snapshot {
-    let target = Target { namespace: "shop".into(), name: "db".into() };
-    observe::cluster(&server.api().await, &target, depth()).await.unwrap()
+    let target = Target {
+        namespace: "shop".into(),
+        name: "db".into(),
+    };
+    observe::cluster(&server.api().await, &target, depth())
+        .await
+        .unwrap()
 }
 
 async fn look_at(world: &Shared) -> Snapshot {
@@ -56,7 +65,10 @@ async fn a_healthy_galera_cluster_is_seen_whole() {
     for ordinal in 0..3 {
         assert_eq!(cluster_status(&seen, ordinal), (PRIMARY, 3));
         let galera = server(&seen, ordinal).galera.as_ref().unwrap();
-        assert_eq!((galera.status.local_state.clone(), galera.view.len()), (LocalState::Synced, 3));
+        assert_eq!(
+            (galera.status.local_state.clone(), galera.view.len()),
+            (LocalState::Synced, 3)
+        );
         assert!(seen.members[&Ordinal(ordinal)].files.known().is_ok());
     }
     let objects = &seen.objects;
@@ -71,7 +83,10 @@ async fn a_network_partition_leaves_a_majority_and_pc_bootstrap_makes_two() {
     let world = World::with([Cluster::galera("shop", "db", 3)]);
     world.lock().cluster("db").as_galera().cut(&[&[0, 1], &[2]]);
     let seen = look_at(&world).await;
-    assert_eq!([0, 1, 2].map(|ordinal| cluster_status(&seen, ordinal)), [(PRIMARY, 2), (PRIMARY, 2), (NON_PRIMARY, 1)]);
+    assert_eq!(
+        [0, 1, 2].map(|ordinal| cluster_status(&seen, ordinal)),
+        [(PRIMARY, 2), (PRIMARY, 2), (NON_PRIMARY, 1)]
+    );
     // The table still shows the last Primary view.
     assert_eq!(server(&seen, 2).galera.as_ref().unwrap().view.len(), 3);
 
@@ -79,8 +94,18 @@ async fn a_network_partition_leaves_a_majority_and_pc_bootstrap_makes_two() {
     world.lock().cluster("db").as_galera().write(2, 5);
     world.lock().cluster("db").as_galera().heal();
     let seen = look_at(&world).await;
-    assert_eq!([0, 1, 2].map(|ordinal| cluster_status(&seen, ordinal)), [(PRIMARY, 2), (PRIMARY, 2), (PRIMARY, 1)]);
-    let committed = |ordinal| server(&seen, ordinal).galera.as_ref().unwrap().status.last_committed;
+    assert_eq!(
+        [0, 1, 2].map(|ordinal| cluster_status(&seen, ordinal)),
+        [(PRIMARY, 2), (PRIMARY, 2), (PRIMARY, 1)]
+    );
+    let committed = |ordinal| {
+        server(&seen, ordinal)
+            .galera
+            .as_ref()
+            .unwrap()
+            .status
+            .last_committed
+    };
     // One each for the view of its half.
     assert_eq!((committed(0), committed(2)), (Some(11), Some(16)));
 }
@@ -88,7 +113,9 @@ async fn a_network_partition_leaves_a_majority_and_pc_bootstrap_makes_two() {
 #[tokio::test]
 async fn quorum_follows_kills_clean_stops_and_returns() {
     let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let galera = |act: fn(&mut crate::support::world::galera::Galera)| act(world.lock().cluster("db").as_galera());
+    let galera = |act: fn(&mut crate::support::world::galera::Galera)| {
+        act(world.lock().cluster("db").as_galera())
+    };
     // Two at one moment: no majority is left.
     galera(|galera| galera.kill(&[1, 2]));
     assert_eq!(cluster_status(&look_at(&world).await, 0), (NON_PRIMARY, 1));
@@ -101,12 +128,30 @@ async fn quorum_follows_kills_clean_stops_and_returns() {
     galera(|galera| galera.stop(1));
     let seen = look_at(&world).await;
     assert_eq!(cluster_status(&seen, 0), (PRIMARY, 1));
-    assert!(matches!(why(&seen, 1), Why::NoSql { obstacle: Obstacle::NoSocket, .. } | Why::NotRunning(_)), "{:?}", why(&seen, 1));
+    assert!(
+        matches!(
+            why(&seen, 1),
+            Why::NoSql {
+                obstacle: Obstacle::NoSocket,
+                ..
+            } | Why::NotRunning(_)
+        ),
+        "{:?}",
+        why(&seen, 1)
+    );
     galera(|galera| galera.stop(0));
-    let files = look_at(&world).await.members.remove(&Ordinal(0)).unwrap().files;
+    let files = look_at(&world)
+        .await
+        .members
+        .remove(&Ordinal(0))
+        .unwrap()
+        .files;
     let grastate = format!("{:?}", files.known().unwrap().grastate);
     // Five views since seqno 10.
-    assert!(grastate.contains("seqno: Some(15)") && grastate.contains("safe_to_bootstrap: Some(true)"), "{grastate}");
+    assert!(
+        grastate.contains("seqno: Some(15)") && grastate.contains("safe_to_bootstrap: Some(true)"),
+        "{grastate}"
+    );
 }
 
 #[tokio::test]
@@ -131,12 +176,23 @@ async fn replication_is_seen_with_threads_and_positions() {
     {
         let mut world = world.lock();
         let replication = world.cluster("db").as_replication();
-        replication.server(2).channel.as_mut().unwrap().stop_applying(1062, "Duplicate entry '1' for key 'PRIMARY'");
+        replication
+            .server(2)
+            .channel
+            .as_mut()
+            .unwrap()
+            .stop_applying(1062, "Duplicate entry '1' for key 'PRIMARY'");
         replication.write(0, 3);
     }
     let seen = look_at(&world).await;
-    assert_eq!([0, 1, 2].map(|ordinal| server(&seen, ordinal).read_only), [false, true, true]);
-    assert_eq!([0, 1, 2].map(|ordinal| server(&seen, ordinal).gtid.binlog_pos.to_string()), ["0-100-10", "0-100-10", "0-100-7"]);
+    assert_eq!(
+        [0, 1, 2].map(|ordinal| server(&seen, ordinal).read_only),
+        [false, true, true]
+    );
+    assert_eq!(
+        [0, 1, 2].map(|ordinal| server(&seen, ordinal).gtid.binlog_pos.to_string()),
+        ["0-100-10", "0-100-10", "0-100-7"]
+    );
     assert_eq!(server(&seen, 0).replicas_connected, 2);
     let channel = &server(&seen, 2).channels[0];
     assert_eq!((channel.sql_running, channel.lag_seconds), (false, None));
@@ -148,7 +204,10 @@ async fn replication_is_seen_with_threads_and_positions() {
     world.lock().cluster("db").as_replication().write(0, 1);
     let seen = look_at(&world).await;
     assert_eq!(server(&seen, 2).gtid.slave_pos.to_string(), "0-100-11");
-    assert_eq!([0, 1].map(|ordinal| server(&seen, ordinal).replicas_connected), [1, 1]);
+    assert_eq!(
+        [0, 1].map(|ordinal| server(&seen, ordinal).replicas_connected),
+        [1, 1]
+    );
 
     // A write on a replica reaches only its own replicas.
     world.lock().cluster("db").as_replication().write(1, 1);
@@ -167,8 +226,9 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
         cluster.member(2).pod = Pod::Pending("0/3 nodes are available");
         cluster.member(3).pod = Pod::Absent;
         cluster.crash_loop(4);
-        cluster.member(5).sql =
-            Sql::Refuses("ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)");
+        cluster.member(5).sql = Sql::Refuses(
+            "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)",
+        );
         cluster.member(6).exec = ExecState::Missing;
         cluster.member(7).exec = ExecState::EndsWithoutStatus;
         cluster.member(8).exec = ExecState::Late(Duration::from_millis(200));
@@ -177,16 +237,54 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
     }
     let seen = look_at(&world).await;
     assert!(seen.members[&Ordinal(0)].server.known().is_ok());
-    assert!(matches!(why(&seen, 1), Why::Failed(text) if text.contains("the connection broke")), "{:?}", why(&seen, 1));
-    assert_eq!(*why(&seen, 2), Why::NotRunning("the pod is not on any node: Unschedulable: 0/3 nodes are available".into()));
-    assert_eq!(*why(&seen, 3), Why::NotRunning("there is no pod db-3".into()));
+    assert!(
+        matches!(why(&seen, 1), Why::Failed(text) if text.contains("the connection broke")),
+        "{:?}",
+        why(&seen, 1)
+    );
+    assert_eq!(
+        *why(&seen, 2),
+        Why::NotRunning(
+            "the pod is not on any node: Unschedulable: 0/3 nodes are available".into()
+        )
+    );
+    assert_eq!(
+        *why(&seen, 3),
+        Why::NotRunning("there is no pod db-3".into())
+    );
     assert!(matches!(why(&seen, 4), Why::NotRunning(text) if text.contains("CrashLoopBackOff")));
-    assert!(matches!(why(&seen, 5), Why::NoSql { obstacle: Obstacle::WrongPassword, .. }));
+    assert!(matches!(
+        why(&seen, 5),
+        Why::NoSql {
+            obstacle: Obstacle::WrongPassword,
+            ..
+        }
+    ));
     assert!(matches!(why(&seen, 6), Why::NotRunning(text) if text.contains("container not found")));
-    assert!(matches!(why(&seen, 7), Why::Failed(text) if text.contains("no exit code arrived")), "{:?}", why(&seen, 7));
+    assert!(
+        matches!(why(&seen, 7), Why::Failed(text) if text.contains("no exit code arrived")),
+        "{:?}",
+        why(&seen, 7)
+    );
     assert!(seen.members[&Ordinal(8)].server.known().is_ok());
-    assert!(matches!(why(&seen, 9), Why::NoSql { obstacle: Obstacle::Unresponsive, .. }), "{:?}", why(&seen, 9));
-    assert!(matches!(why(&seen, 10), Why::NoSql { obstacle: Obstacle::NoClient, .. }));
+    assert!(
+        matches!(
+            why(&seen, 9),
+            Why::NoSql {
+                obstacle: Obstacle::Unresponsive,
+                ..
+            }
+        ),
+        "{:?}",
+        why(&seen, 9)
+    );
+    assert!(matches!(
+        why(&seen, 10),
+        Why::NoSql {
+            obstacle: Obstacle::NoClient,
+            ..
+        }
+    ));
     assert!(seen.members[&Ordinal(5)].files.known().is_ok());
 }
 
@@ -195,11 +293,27 @@ async fn a_node_that_does_not_respond_costs_the_pod_timeout_and_the_others_are_s
     let world = World::with([Cluster::galera("shop", "db", 3)]);
     world.lock().cluster("db").member(1).exec = ExecState::Hangs;
     let server = world.serve().await;
-    let target = Target { namespace: "shop".into(), name: "db".into() };
+    let target = Target {
+        namespace: "shop".into(),
+        name: "db".into(),
+    };
     let limit = Duration::from_millis(400);
     let (api, started) = (server.api().await, Instant::now());
-    let seen = observe::cluster(&api, &target, Depth { pod_timeout: limit, ..depth() }).await.unwrap();
-    assert!(started.elapsed() < limit + Duration::from_secs(1), "{:?}", started.elapsed());
+    let seen = observe::cluster(
+        &api,
+        &target,
+        Depth {
+            pod_timeout: limit,
+            ..depth()
+        },
+    )
+    .await
+    .unwrap();
+    assert!(
+        started.elapsed() < limit + Duration::from_secs(1),
+        "{:?}",
+        started.elapsed()
+    );
     assert_eq!(*why(&seen, 1), Why::TimedOut(limit));
     assert_eq!(cluster_status(&seen, 2), (PRIMARY, 3));
 }
@@ -210,8 +324,25 @@ async fn nodes_are_seen_as_their_kubelets_are() {
     world.lock().nodes.insert("n2".into(), Node::NotReady);
     world.lock().nodes.insert("n3".into(), Node::Unresponsive);
     let seen = look_at(&world).await;
-    let ready: Vec<&NodeReady> = seen.objects.nodes.known().unwrap().iter().map(|node| &node.ready).collect();
-    assert!(matches!(ready[..], [NodeReady::Yes, NodeReady::No(_), NodeReady::Unresponsive { since: Some(_) }]), "{ready:?}");
+    let ready: Vec<&NodeReady> = seen
+        .objects
+        .nodes
+        .known()
+        .unwrap()
+        .iter()
+        .map(|node| &node.ready)
+        .collect();
+    assert!(
+        matches!(
+            ready[..],
+            [
+                NodeReady::Yes,
+                NodeReady::No(_),
+                NodeReady::Unresponsive { since: Some(_) }
+            ]
+        ),
+        "{ready:?}"
+    );
 }
 
 #[tokio::test]
@@ -219,20 +350,40 @@ async fn an_api_server_in_trouble_is_a_failure_in_its_own_words() {
     let world = World::with([Cluster::replication("shop", "db", 3)]);
     world.lock().down = Some((503, "etcd has no leader"));
     let server = world.serve().await;
-    let target = Target { namespace: "shop".into(), name: "db".into() };
-    let failure = observe::cluster(&server.api().await, &target, depth()).await.unwrap_err();
+    let target = Target {
+        namespace: "shop".into(),
+        name: "db".into(),
+    };
+    let failure = observe::cluster(&server.api().await, &target, depth())
+        .await
+        .unwrap_err();
     assert_eq!(failure.exit(), Exit::Unobserved);
-    assert!(failure.message.ends_with(": etcd has no leader"), "{failure}");
+    assert!(
+        failure.message.ends_with(": etcd has no leader"),
+        "{failure}"
+    );
 }
 
 #[tokio::test]
 async fn a_missing_permission_leaves_the_rest() {
     let world = World::with([Cluster::galera("shop", "db", 3)]);
-    world.lock().denied.extend(["get pods/exec", "get nodes", "list events"]);
+    world
+        .lock()
+        .denied
+        .extend(["get pods/exec", "get nodes", "list events"]);
     let seen = look_at(&world).await;
-    assert_eq!(*why(&seen, 0), Why::Forbidden("get pods/exec in namespace shop".into()));
-    assert_eq!(seen.objects.nodes, Fact::Unknown(Why::Forbidden("get nodes".into())));
-    assert_eq!(seen.objects.events, Fact::Unknown(Why::Forbidden("list events in namespace shop".into())));
+    assert_eq!(
+        *why(&seen, 0),
+        Why::Forbidden("get pods/exec in namespace shop".into())
+    );
+    assert_eq!(
+        seen.objects.nodes,
+        Fact::Unknown(Why::Forbidden("get nodes".into()))
+    );
+    assert_eq!(
+        seen.objects.events,
+        Fact::Unknown(Why::Forbidden("list events in namespace shop".into()))
+    );
     assert_eq!(seen.objects.claims.known().unwrap().len(), 3);
 }
 
@@ -243,14 +394,34 @@ async fn a_session_takes_every_sample_through_one_exec() {
     let api = server.api().await;
     let layout = get_stateful_set(&api, "shop", "db").await.unwrap().layout;
     let script = probe::script(&layout, probe::Observations::Session);
-    let pod = PodRef { namespace: "shop".into(), name: "db-0".into(), container: layout.container };
+    let pod = PodRef {
+        namespace: "shop".into(),
+        name: "db-0".into(),
+        container: layout.container,
+    };
     let limit = Duration::from_secs(5);
-    let mut session = ExecSession::open(&api, &pod, &script::LOADER, script.as_bytes(), probe::END, limit).await.unwrap();
+    let mut session = ExecSession::open(
+        &api,
+        &pod,
+        &script::LOADER,
+        script.as_bytes(),
+        probe::END,
+        limit,
+    )
+    .await
+    .unwrap();
     for expected in [10, 11, 12] {
         let mut sample = session.sample(limit).await.unwrap();
         sample.extend(probe::END.as_bytes());
         let seen = probe::read(&sample, Timestamp::UNIX_EPOCH).server;
-        let committed = seen.known().unwrap().galera.as_ref().unwrap().status.last_committed;
+        let committed = seen
+            .known()
+            .unwrap()
+            .galera
+            .as_ref()
+            .unwrap()
+            .status
+            .last_committed;
         assert_eq!(committed, Some(expected));
         world.lock().cluster("db").as_galera().write(1, 1);
     }
@@ -263,7 +434,11 @@ async fn one_cluster_takes_two_rounds() {
     let server = world.serve_as(FakeServer::builder().delay(ROUND)).await;
     look(&server).await;
     // The second round takes over the connections of the first; a race may open one more.
-    assert!((6..=7).contains(&server.connections()), "{}", server.connections());
+    assert!(
+        (6..=7).contains(&server.connections()),
+        "{}",
+        server.connections()
+    );
     insta::assert_snapshot!(server.log().text());
 }
 
@@ -271,7 +446,15 @@ async fn one_cluster_takes_two_rounds() {
 async fn the_only_cluster_of_a_namespace_takes_two_rounds_without_its_name() {
     let world = World::with([Cluster::galera("shop", "db", 3)]);
     let server = world.serve_as(FakeServer::builder().delay(ROUND)).await;
-    observe::fleet(&server.api().await, Scope::Namespace("shop"), None, depth(), |_| {}).await.unwrap();
+    observe::fleet(
+        &server.api().await,
+        Scope::Namespace("shop"),
+        None,
+        depth(),
+        |_| {},
+    )
+    .await
+    .unwrap();
     assert_eq!(server.log().rounds().len(), 2, "{}", server.log().text());
 }
 
@@ -280,10 +463,28 @@ async fn a_fleet_takes_a_fixed_number_of_lists() {
     let clusters = (0..8).map(|number| Cluster::replication("shop", &format!("db{number}"), 2));
     let world = World::with(clusters.chain([Cluster::galera("other", "g", 3)]));
     let server = world.serve().await;
-    let seen = observe::fleet(&server.api().await, Scope::AllNamespaces, None, depth(), |_| {}).await.unwrap().clusters;
+    let seen = observe::fleet(
+        &server.api().await,
+        Scope::AllNamespaces,
+        None,
+        depth(),
+        |_| {},
+    )
+    .await
+    .unwrap()
+    .clusters;
     assert_eq!(seen.len(), 9);
-    assert!(seen.iter().all(|snapshot| snapshot.members.values().all(|member| member.server.known().is_ok())));
+    assert!(seen.iter().all(|snapshot| {
+        snapshot
+            .members
+            .values()
+            .all(|member| member.server.known().is_ok())
+    }));
     let text = server.log().text();
-    let lists = text.lines().filter(|line| !line.contains("/exec")).filter(|line| line.contains("GET")).count();
+    let lists = text
+        .lines()
+        .filter(|line| !line.contains("/exec"))
+        .filter(|line| line.contains("GET"))
+        .count();
     assert_eq!(lists, 10, "{text}");
 }

@@ -16,12 +16,23 @@ use crate::support::server::Server;
 use crate::support::world::{Cluster, Shared, World};
 
 fn depth() -> Depth {
-    Depth { exec: true, pod_timeout: Duration::from_secs(2), clock: Clock::Fixed(Timestamp::UNIX_EPOCH) }
+    Depth {
+        exec: true,
+        pod_timeout: Duration::from_secs(2),
+        clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
+    }
 }
 
 async fn manager_seen(server: &Server) -> Manager {
-    let target = Target { namespace: "shop".into(), name: "db".into() };
-    observe::cluster(&server.api().await, &target, depth()).await.unwrap().objects.manager
+    let target = Target {
+        namespace: "shop".into(),
+        name: "db".into(),
+    };
+    observe::cluster(&server.api().await, &target, depth())
+        .await
+        .unwrap()
+        .objects
+        .manager
 }
 
 async fn manager(world: &Shared) -> Manager {
@@ -45,35 +56,60 @@ async fn an_operator_is_read_with_what_it_believes() {
     let operator = operator(&manager);
     assert_eq!((operator.group, operator.owns), (ApiGroup::MariaDb, true));
     let view = operator.view.known().unwrap();
-    assert_eq!((view.spec.mode, view.spec.primary_index), (ClusterMode::Galera, Some(Ordinal(0))));
+    assert_eq!(
+        (view.spec.mode, view.spec.primary_index),
+        (ClusterMode::Galera, Some(Ordinal(0)))
+    );
     assert_eq!(view.spec.force_bootstrap_in.as_deref(), Some("db-1"));
     assert_eq!(view.spec.min_cluster_size.as_deref(), Some("1"));
-    assert_eq!(view.data_plane().map(|version| version.to_string()).as_deref(), Some("26.10.1"));
+    assert_eq!(
+        view.data_plane()
+            .map(|version| version.to_string())
+            .as_deref(),
+        Some("26.10.1")
+    );
     let recovery = view.status.recovery.as_ref().unwrap();
     assert_eq!(recovery.states["db-0"].position.seqno, None);
     assert_eq!(recovery.recovered["db-0"].seqno, Some(23));
-    assert_eq!((recovery.bootstrap_pod.as_deref(), recovery.pods_restarted), (Some("db-1"), true));
+    assert_eq!(
+        (recovery.bootstrap_pod.as_deref(), recovery.pods_restarted),
+        (Some("db-1"), true)
+    );
     assert_eq!(operator.backups, Fact::Known(vec![]));
 }
 
 #[tokio::test]
 async fn a_set_without_an_owner_costs_one_request() {
-    let server = World::with([Cluster::galera("shop", "db", 3)]).serve().await;
+    let server = World::with([Cluster::galera("shop", "db", 3)])
+        .serve()
+        .await;
     assert_eq!(manager_seen(&server).await, Manager::StatefulSet);
     let text = server.log().text();
     assert_eq!(text.matches("mariadb.com").count(), 1, "{text}");
-    assert!(!text.contains("backups") && !text.contains("jobs") && !text.contains("deployments"), "{text}");
+    assert!(
+        !text.contains("backups") && !text.contains("jobs") && !text.contains("deployments"),
+        "{text}"
+    );
 }
 
 #[tokio::test]
 async fn an_object_that_may_not_be_read_is_an_extra_only_if_something_hints_at_it() {
     let world = World::with([Cluster::galera("shop", "db", 3).managed()]);
-    world.lock().denied.extend(["get mariadbs", "list physicalbackups"]);
+    world
+        .lock()
+        .denied
+        .extend(["get mariadbs", "list physicalbackups"]);
     let manager_of_owned = manager(&world).await;
     let operator = operator(&manager_of_owned);
     let forbidden = |right: &str| Some(Why::Forbidden(format!("{right} in namespace shop")));
-    assert_eq!(operator.view.known().err().cloned(), forbidden("get mariadbs.k8s.mariadb.com"));
-    assert_eq!(operator.backups.known().err().cloned(), forbidden("list physicalbackups.k8s.mariadb.com"));
+    assert_eq!(
+        operator.view.known().err().cloned(),
+        forbidden("get mariadbs.k8s.mariadb.com")
+    );
+    assert_eq!(
+        operator.backups.known().err().cloned(),
+        forbidden("list physicalbackups.k8s.mariadb.com")
+    );
     let world = World::with([Cluster::galera("shop", "db", 3)]);
     world.lock().denied.insert("get mariadbs");
     assert_eq!(manager(&world).await, Manager::StatefulSet);
@@ -81,20 +117,30 @@ async fn an_object_that_may_not_be_read_is_an_extra_only_if_something_hints_at_i
 
 #[tokio::test]
 async fn older_groups_are_asked_only_where_the_owner_names_one() {
-    for (group, expected) in [("enterprise.mariadb.com", ApiGroup::Enterprise), ("mariadb.mmontes.io", ApiGroup::Mmontes)] {
+    for (group, expected) in [
+        ("enterprise.mariadb.com", ApiGroup::Enterprise),
+        ("mariadb.mmontes.io", ApiGroup::Mmontes),
+    ] {
         let mut cluster = Cluster::replication("shop", "db", 3).managed();
         cluster.operator().group = group;
         let spec = &mut cluster.operator().spec;
         spec["replication"]["primary"] = json!({ "podIndex": 2, "automaticFailover": false });
         spec["image"] = json!({ "repository": "mariadb", "tag": "10.6" });
         cluster.operator().status["replication"] = json!(null);
-        cluster.operator().status["replicationStatus"] = json!({ "db-0": "Master", "db-1": "Slave" });
+        cluster.operator().status["replicationStatus"] =
+            json!({ "db-0": "Master", "db-1": "Slave" });
         let manager = manager(&World::with([cluster])).await;
         let view = manager.view().unwrap();
         assert_eq!(view.group, expected);
-        assert_eq!((view.spec.primary_index, view.spec.auto_failover), (Some(Ordinal(2)), Some(false)));
+        assert_eq!(
+            (view.spec.primary_index, view.spec.auto_failover),
+            (Some(Ordinal(2)), Some(false))
+        );
         assert_eq!(view.spec.image.as_deref(), Some("mariadb:10.6"));
-        assert_eq!(view.status.roles.get("db-1").map(String::as_str), Some("Slave"));
+        assert_eq!(
+            view.status.roles.get("db-1").map(String::as_str),
+            Some("Slave")
+        );
     }
 }
 
@@ -117,7 +163,10 @@ async fn backups_are_those_of_the_cluster_with_their_own_jobs() {
     };
     let by = |kind: &str, name: &str| json!({ "kind": kind, "name": name, "uid": format!("uid-{name}"), "controller": true });
     let operator = cluster.operator();
-    operator.backups = vec![backup("Backup", "dump", "db"), backup("Backup", "other", "db2")];
+    operator.backups = vec![
+        backup("Backup", "dump", "db"),
+        backup("Backup", "other", "db2"),
+    ];
     operator.physical_backups = vec![backup("PhysicalBackup", "phys", "db")];
     operator.jobs = vec![
         job("dump-1", by("CronJob", "dump"), "Complete"),
@@ -128,29 +177,56 @@ async fn backups_are_those_of_the_cluster_with_their_own_jobs() {
     let manager = manager(&world).await;
     let backups = manager.operator().unwrap().backups.known().unwrap();
     assert_eq!(
-        backups.iter().map(|backup| (backup.kind, backup.name.as_str())).collect::<Vec<_>>(),
-        [(BackupKind::Logical, "dump"), (BackupKind::Physical, "phys")]
+        backups
+            .iter()
+            .map(|backup| (backup.kind, backup.name.as_str()))
+            .collect::<Vec<_>>(),
+        [
+            (BackupKind::Logical, "dump"),
+            (BackupKind::Physical, "phys")
+        ]
     );
-    assert_eq!(backups[0].last_success(), Some("2026-01-02T03:01:00Z".parse().unwrap()));
-    assert_eq!(backups[1].last_failure().map(|(_, why)| why).as_deref(), Some("R: words"));
+    assert_eq!(
+        backups[0].last_success(),
+        Some("2026-01-02T03:01:00Z".parse().unwrap())
+    );
+    assert_eq!(
+        backups[1].last_failure().map(|(_, why)| why).as_deref(),
+        Some("R: words")
+    );
     assert_eq!(backups[1].last_success(), None);
 }
 
 #[tokio::test]
 async fn a_fleet_asks_for_all_objects_at_once() {
-    let managed = (0..5).map(|number| Cluster::replication("shop", &format!("db{number}"), 2).managed());
+    let managed =
+        (0..5).map(|number| Cluster::replication("shop", &format!("db{number}"), 2).managed());
     let mut enterprise = Cluster::galera("other", "g", 3).managed();
     enterprise.operator().group = "enterprise.mariadb.com";
     let world = World::with(managed.chain([enterprise, Cluster::galera("other", "plain", 3)]));
     let server = world.serve().await;
-    let fleet = observe::fleet(&server.api().await, Scope::AllNamespaces, None, depth(), |_| {}).await.unwrap();
+    let fleet = observe::fleet(
+        &server.api().await,
+        Scope::AllNamespaces,
+        None,
+        depth(),
+        |_| {},
+    )
+    .await
+    .unwrap();
     assert_eq!((fleet.unmade, fleet.unlisted), (Vec::new(), None));
-    let managers: Vec<Option<ApiGroup>> =
-        fleet.clusters.iter().map(|snapshot| snapshot.objects.manager.view().map(|view| view.group)).collect();
+    let managers: Vec<Option<ApiGroup>> = fleet
+        .clusters
+        .iter()
+        .map(|snapshot| snapshot.objects.manager.view().map(|view| view.group))
+        .collect();
     assert_eq!(managers[..2], [Some(ApiGroup::Enterprise), None]);
     assert_eq!(managers[2..], [Some(ApiGroup::MariaDb); 5]);
     let text = server.log().text();
-    let lists = text.lines().filter(|line| line.contains("GET") && !line.contains("/exec")).count();
+    let lists = text
+        .lines()
+        .filter(|line| line.contains("GET") && !line.contains("/exec"))
+        .count();
     // Ten of any fleet (see `look`); the older group, two kinds of backups of each of two groups, jobs, Deployments.
     assert_eq!(lists, 10 + 1 + 2 * 2 + 2, "{text}");
 }
@@ -158,7 +234,12 @@ async fn a_fleet_asks_for_all_objects_at_once() {
 /// In any API group, although no existing object refers to it; with as many requests as for any other fleet of these groups.
 #[tokio::test]
 async fn an_object_without_a_set_is_found_in_every_group() {
-    let groups = [("k8s.mariadb.com", 0), ("enterprise.mariadb.com", 1), ("mariadb.mmontes.io", 1), ("database.mmontes.io", 1)];
+    let groups = [
+        ("k8s.mariadb.com", 0),
+        ("enterprise.mariadb.com", 1),
+        ("mariadb.mmontes.io", 1),
+        ("database.mmontes.io", 1),
+    ];
     for (group, older) in groups {
         let unmade = |number| {
             let mut cluster = Cluster::galera("other", &format!("lost{number}"), 3).managed();
@@ -168,17 +249,53 @@ async fn an_object_without_a_set_is_found_in_every_group() {
         };
         let world = World::with((0..7).map(unmade).chain([Cluster::galera("shop", "db", 3)]));
         let server = world.serve().await;
-        let fleet = observe::fleet(&server.api().await, Scope::AllNamespaces, None, depth(), |_| {}).await.unwrap();
-        let names: Vec<String> = fleet.unmade.iter().map(|unmade| unmade.target().to_string()).collect();
-        assert_eq!((names.len(), names[0].as_str(), fleet.clusters.len()), (7, "other/lost0", 1), "{group}");
+        let fleet = observe::fleet(
+            &server.api().await,
+            Scope::AllNamespaces,
+            None,
+            depth(),
+            |_| {},
+        )
+        .await
+        .unwrap();
+        let names: Vec<String> = fleet
+            .unmade
+            .iter()
+            .map(|unmade| unmade.target().to_string())
+            .collect();
+        assert_eq!(
+            (names.len(), names[0].as_str(), fleet.clusters.len()),
+            (7, "other/lost0", 1),
+            "{group}"
+        );
         let text = server.log().text();
-        let requests = text.lines().filter(|line| line.contains("GET") && !line.contains("/exec")).count();
+        let requests = text
+            .lines()
+            .filter(|line| line.contains("GET") && !line.contains("/exec"))
+            .count();
         // Nodes of the only cluster one by one.
         assert_eq!(requests, 9 + 3 + older, "{text}");
-        let target = Target { namespace: "other".into(), name: "lost0".into() };
-        let failure = observe::cluster(&server.api().await, &target, depth()).await.unwrap_err();
-        assert!(failure.message.starts_with("MariaDB lost0 in namespace other has no StatefulSet: "), "{failure}");
-        let selected = observe::fleet(&server.api().await, Scope::AllNamespaces, Some("app=db"), depth(), |_| {}).await;
+        let target = Target {
+            namespace: "other".into(),
+            name: "lost0".into(),
+        };
+        let failure = observe::cluster(&server.api().await, &target, depth())
+            .await
+            .unwrap_err();
+        assert!(
+            failure
+                .message
+                .starts_with("MariaDB lost0 in namespace other has no StatefulSet: "),
+            "{failure}"
+        );
+        let selected = observe::fleet(
+            &server.api().await,
+            Scope::AllNamespaces,
+            Some("app=db"),
+            depth(),
+            |_| {},
+        )
+        .await;
         assert_eq!(selected.unwrap().unmade, []);
     }
 }
@@ -186,11 +303,23 @@ async fn an_object_without_a_set_is_found_in_every_group() {
 /// A missing permission to list the objects is reported if the API server has their kind, and not if the kind is unknown.
 #[tokio::test]
 async fn what_may_not_be_listed_is_missed_only_where_it_is_served() {
-    let world = World::with([Cluster::galera("shop", "db", 3), Cluster::galera("shop", "managed", 3).managed()]);
+    let world = World::with([
+        Cluster::galera("shop", "db", 3),
+        Cluster::galera("shop", "managed", 3).managed(),
+    ]);
     world.lock().denied.insert("list mariadbs");
     let unlisted = async |world: &Shared| {
         let server = world.serve().await;
-        observe::fleet(&server.api().await, Scope::AllNamespaces, None, depth(), |_| {}).await.unwrap().unlisted
+        observe::fleet(
+            &server.api().await,
+            Scope::AllNamespaces,
+            None,
+            depth(),
+            |_| {},
+        )
+        .await
+        .unwrap()
+        .unlisted
     };
     let forbidden = Why::Forbidden("list mariadbs.k8s.mariadb.com in all namespaces".into());
     assert_eq!(unlisted(&world).await, Some(forbidden));

@@ -10,7 +10,8 @@ use futures::stream::{self, StreamExt as _};
 use kubectl_mariadb::cli::manual::{self, ALWAYS, ManualPage};
 
 use crate::permissions::{
-    controlled, crashed, diverged, fleet, hangs, led_by_another, operated, replicating, scaled_in, without_node,
+    controlled, crashed, diverged, fleet, hangs, led_by_another, operated, replicating, scaled_in,
+    without_node,
 };
 use crate::screens;
 use crate::support::program::{Run, run_quickly, start};
@@ -26,11 +27,23 @@ struct Scene {
 }
 
 const fn scene(line: &'static str, world: fn() -> Shared) -> Scene {
-    Scene { line, world, before: &[] }
+    Scene {
+        line,
+        world,
+        before: &[],
+    }
 }
 
-const fn after(before: &'static [&'static str], line: &'static str, world: fn() -> Shared) -> Scene {
-    Scene { line, world, before }
+const fn after(
+    before: &'static [&'static str],
+    line: &'static str,
+    world: fn() -> Shared,
+) -> Scene {
+    Scene {
+        line,
+        world,
+        before,
+    }
 }
 
 const BACKUP: &str = "backup create db --to db.sql";
@@ -46,8 +59,14 @@ const SCENES: &[Scene] = &[
     scene("wait db --for=primary=db-0", replicating),
     scene("can-stop db-2", controlled),
     scene("can-stop --node n1", screens::node),
-    scene("sql db -e 'SELECT COUNT(*) FROM shop.orders' --on all", answering),
-    scene("sql db -e 'SELECT COUNT(*) FROM shop.orders' -o json", answering),
+    scene(
+        "sql db -e 'SELECT COUNT(*) FROM shop.orders' --on all",
+        answering,
+    ),
+    scene(
+        "sql db -e 'SELECT COUNT(*) FROM shop.orders' -o json",
+        answering,
+    ),
     scene("galera grastate db", controlled),
     scene("galera grastate db --recover-positions", screens::killed),
     scene("galera recover db --dry-run", crashed),
@@ -62,8 +81,15 @@ const SCENES: &[Scene] = &[
     scene("suspend db --dry-run", operated),
     after(&["suspend db"], "unsuspend db", operated),
     after(&["suspend db"], "unsuspend db --dry-run", operated),
-    scene("upgrade db --image mariadb:11.8.9 --partition 2", controlled),
-    after(&["upgrade db --image mariadb:11.8.9 --partition 2"], "upgrade db --partition 0", controlled),
+    scene(
+        "upgrade db --image mariadb:11.8.9 --partition 2",
+        controlled,
+    ),
+    after(
+        &["upgrade db --image mariadb:11.8.9 --partition 2"],
+        "upgrade db --partition 0",
+        controlled,
+    ),
     scene("restart db", controlled),
     scene("restart db --pod db-2", controlled),
     scene("switchover db --dry-run", led_by_another),
@@ -71,7 +97,11 @@ const SCENES: &[Scene] = &[
     scene("failover db", hangs),
     scene("failover db --to db-2 --dry-run", hangs),
     scene("scale db --replicas 4", controlled),
-    after(&["scale db --replicas 4"], "scale db --replicas 3", controlled),
+    after(
+        &["scale db --replicas 4"],
+        "scale db --replicas 3",
+        controlled,
+    ),
     scene("rebuild db-2", controlled),
     scene("rebuild db-2 --new-volume", without_node),
     scene(BACKUP, replicating),
@@ -80,13 +110,29 @@ const SCENES: &[Scene] = &[
     after(&[ON_PVC], "backup list pvc/backups -o name", replicating),
     after(&[BACKUP], "backup verify db.sql", replicating),
     after(&[BACKUP], "backup verify db.sql --level start", replicating),
-    after(&[BACKUP], "backup extract db.sql --to shop.sql -D shop", replicating),
-    after(&[BACKUP], "backup extract db.sql --to shop.sql -D shop -o json", replicating),
+    after(
+        &[BACKUP],
+        "backup extract db.sql --to shop.sql -D shop",
+        replicating,
+    ),
+    after(
+        &[BACKUP],
+        "backup extract db.sql --to shop.sql -D shop -o json",
+        replicating,
+    ),
     scene("backup errant db-2 --to db-2-errant.sql", diverged),
     scene("backup errant db-2 --to db-2-errant.sql -o json", diverged),
-    after(&[ON_PVC], "restore db --from pvc/backups/monday --method physical --dry-run", replicating),
+    after(
+        &[ON_PVC],
+        "restore db --from pvc/backups/monday --method physical --dry-run",
+        replicating,
+    ),
     after(&[BACKUP], "backup show db", replicating),
-    after(&[ON_PVC], "backup show db --from pvc/backups/monday", replicating),
+    after(
+        &[ON_PVC],
+        "backup show db --from pvc/backups/monday",
+        replicating,
+    ),
     after(&[BACKUP], "restore db --from db.sql", replicating),
     scene("verify-data db", replicating),
     scene("verify-data db --timeout 30m", replicating),
@@ -112,7 +158,10 @@ const SCENES: &[Scene] = &[
 
 fn answering() -> Shared {
     let world = World::with([Cluster::replication("shop", "db", 3)]);
-    world.lock().reply("SELECT COUNT(*) FROM shop.orders", Reply::rows(&["COUNT(*)"], &[&[Some("48210")]]));
+    world.lock().reply(
+        "SELECT COUNT(*) FROM shop.orders",
+        Reply::rows(&["COUNT(*)"], &[&[Some("48210")]]),
+    );
     world
 }
 
@@ -120,7 +169,13 @@ fn answering() -> Shared {
 fn words(line: &str) -> Vec<String> {
     let parts = line.split('\'').enumerate();
     parts
-        .flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
+        .flat_map(|(at, part)| {
+            if at % 2 == 1 {
+                vec![part]
+            } else {
+                part.split_whitespace().collect()
+            }
+        })
         .map(str::to_owned)
         .collect()
 }
@@ -133,20 +188,41 @@ fn command_of<'c>(whole: &'c Command, words: &[String]) -> &'c Command {
 
 /// What is typed: with the answer to the question that the command would ask.
 fn typed(whole: &Command, line: &str) -> String {
-    let asks = command_of(whole, &words(line)).get_arguments().any(|arg| arg.get_id() == "yes");
-    if asks && !line.contains("--dry-run") { format!("{line} -y") } else { line.to_owned() }
+    let asks = command_of(whole, &words(line))
+        .get_arguments()
+        .any(|arg| arg.get_id() == "yes");
+    if asks && !line.contains("--dry-run") {
+        format!("{line} -y")
+    } else {
+        line.to_owned()
+    }
 }
 
 async fn run(whole: &Command, world: &Shared, line: &str, folder: &Path) -> Run {
-    let in_folder = |word: String| if word.ends_with(".sql") { folder.join(word).display().to_string() } else { word };
-    let (killed, line) = line.strip_prefix("killed: ").map_or((false, line), |line| (true, line));
-    let args: Vec<String> = words(&typed(whole, line)).into_iter().map(in_folder).collect();
+    let in_folder = |word: String| {
+        if word.ends_with(".sql") {
+            folder.join(word).display().to_string()
+        } else {
+            word
+        }
+    };
+    let (killed, line) = line
+        .strip_prefix("killed: ")
+        .map_or((false, line), |line| (true, line));
+    let args: Vec<String> = words(&typed(whole, line))
+        .into_iter()
+        .map(in_folder)
+        .collect();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let (world, changes) = (world.clone(), AtomicUsize::new(0));
     let server = Server::start(move |request| {
         let is_change = request.method == "PATCH" && !request.path.contains("dryRun");
         let changed = changes.fetch_add(usize::from(is_change), Ordering::Relaxed);
-        if killed && changed > 3 { Answer::error(401, "Unauthorized") } else { world.answer(request) }
+        if killed && changed > 3 {
+            Answer::error(401, "Unauthorized")
+        } else {
+            world.answer(request)
+        }
     })
     .await;
     // The second check of these comes after eight seconds.
@@ -167,18 +243,31 @@ async fn shown(whole: &Command, does: &str, line: &str) -> String {
         run(whole, &world, line, folder.path()).await;
     }
     let run = run(whole, &world, line, folder.path()).await;
-    let text = format!("{}\n{}", without_progress(&crate::operations::without_waits(&run.stderr)), run.stdout);
+    let text = format!(
+        "{}\n{}",
+        without_progress(&crate::operations::without_waits(&run.stderr)),
+        run.stdout
+    );
     let text = text.replace(&format!("{}/", folder.path().display()), "");
     let text: Vec<&str> = text.lines().map(str::trim_end).collect();
-    let exit = if run.exit == 0 { String::new() } else { format!("(exit code {})\n", run.exit) };
-    format!("# {does}\n$ kubectl mariadb {}\n{}\n{exit}", typed(whole, line), text.join("\n").trim_matches('\n'))
+    let exit = if run.exit == 0 {
+        String::new()
+    } else {
+        format!("(exit code {})\n", run.exit)
+    };
+    format!(
+        "# {does}\n$ kubectl mariadb {}\n{}\n{exit}",
+        typed(whole, line),
+        text.join("\n").trim_matches('\n')
+    )
 }
 
 /// Without the steps as they are done: the plan has the same words.
 fn without_progress(text: &str) -> String {
     let mut is_step = false;
     let rest = text.lines().filter(|line| {
-        is_step = line.starts_with('[') && line.contains("] ") || is_step && line.starts_with("      ");
+        is_step =
+            line.starts_with('[') && line.contains("] ") || is_step && line.starts_with("      ");
         !is_step
     });
     rest.collect::<Vec<_>>().join("\n")
@@ -190,17 +279,39 @@ const COMMON: [&str; 4] = ["help", "yes", "dry_run", "show_requests"];
 /// Its text, its own options, examples and exit codes.
 async fn section(whole: &Command, page: &ManualPage) -> String {
     let mut command = command_of(whole, &words(page.command)).clone();
-    let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
+    let about = command
+        .get_long_about()
+        .or(command.get_about())
+        .unwrap()
+        .to_string();
     let name = format!("kubectl mariadb {}", page.command);
-    command = command.mut_args(|arg| if COMMON.contains(&arg.get_id().as_str()) { arg.hide(true) } else { arg });
-    command = command.bin_name(&name).help_template("{usage-heading} {usage}\n\n{all-args}").after_help("").after_long_help("");
+    command = command.mut_args(|arg| {
+        if COMMON.contains(&arg.get_id().as_str()) {
+            arg.hide(true)
+        } else {
+            arg
+        }
+    });
+    command = command
+        .bin_name(&name)
+        .help_template("{usage-heading} {usage}\n\n{all-args}")
+        .after_help("")
+        .after_long_help("");
     let help = command.render_help().to_string();
     let help: Vec<&str> = help.lines().map(str::trim_end).collect();
-    let mut text = format!("\n## {}\n\n{about}\n\n```\n{}\n```\n", page.command, help.join("\n").trim_matches('\n'));
+    let mut text = format!(
+        "\n## {}\n\n{about}\n\n```\n{}\n```\n",
+        page.command,
+        help.join("\n").trim_matches('\n')
+    );
     for (does, line) in page.examples {
         write!(text, "\n```\n{}```\n", shown(whole, does, line).await).unwrap();
     }
-    let mut codes: Vec<u8> = ALWAYS.iter().chain(page.exits).map(|exit| exit.code()).collect();
+    let mut codes: Vec<u8> = ALWAYS
+        .iter()
+        .chain(page.exits)
+        .map(|exit| exit.code())
+        .collect();
     codes.sort_unstable();
     let codes: Vec<String> = codes.iter().map(u8::to_string).collect();
     writeln!(text, "\n[Exit codes](exit-codes.md): {}", codes.join(", ")).unwrap();
@@ -233,10 +344,23 @@ async fn the_page_shows_what_the_commands_print() {
     let mut text = String::from(HEAD);
     text.push_str("| command | what it does |\n|---|---|\n");
     for page in manual::PAGES {
-        let about = command_of(&whole, &words(page.command)).get_about().unwrap().to_string();
-        writeln!(text, "| [`{}`](#{}) | {about} |", page.command, page.command.replace(' ', "-")).unwrap();
+        let about = command_of(&whole, &words(page.command))
+            .get_about()
+            .unwrap()
+            .to_string();
+        writeln!(
+            text,
+            "| [`{}`](#{}) | {about} |",
+            page.command,
+            page.command.replace(' ', "-")
+        )
+        .unwrap();
     }
-    let sections = stream::iter(manual::PAGES).map(|page| section(&whole, page)).buffered(8).collect::<Vec<_>>().await;
+    let sections = stream::iter(manual::PAGES)
+        .map(|page| section(&whole, page))
+        .buffered(8)
+        .collect::<Vec<_>>()
+        .await;
     text.push_str(&sections.concat());
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/commands.md");
     if std::env::var_os("UPDATE_DOCS").is_some() {
@@ -249,7 +373,10 @@ async fn the_page_shows_what_the_commands_print() {
         .find(|(old, new)| old != new)
         .map(|(old, new)| format!("- {old}\n+ {new}"));
     let update = "UPDATE_DOCS=1 cargo test --test hermetic manual";
-    assert!(timeless(&written) == timeless(&text), "docs/commands.md is not what the program prints; run: {update}\n{differs:?}");
+    assert!(
+        timeless(&written) == timeless(&text),
+        "docs/commands.md is not what the program prints; run: {update}\n{differs:?}"
+    );
 }
 
 /// Without the seconds that something took.
@@ -258,9 +385,17 @@ fn timeless(text: &str) -> String {
     let mut rest = text;
     while let Some(at) = rest.find(|letter: char| letter.is_ascii_digit()) {
         let (before, number) = rest.split_at(at);
-        let end = number.find(|letter: char| !letter.is_ascii_digit() && letter != '.').unwrap_or(number.len());
+        let end = number
+            .find(|letter: char| !letter.is_ascii_digit() && letter != '.')
+            .unwrap_or(number.len());
         result.push_str(before);
-        result.push_str(if number[end..].starts_with(" s") || number[end..].starts_with(" ms") { "N" } else { &number[..end] });
+        result.push_str(
+            if number[end..].starts_with(" s") || number[end..].starts_with(" ms") {
+                "N"
+            } else {
+                &number[..end]
+            },
+        );
         rest = &number[end..];
     }
     result + rest

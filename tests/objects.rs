@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use kubectl_mariadb::api::objects::{
-    ByNamespace, Pods, Scope, get_nodes, get_stateful_set, is_about, list_claims, list_endpoint_slices, list_events, list_nodes,
-    list_pods, list_services, list_stateful_sets,
+    ByNamespace, Pods, Scope, get_nodes, get_stateful_set, is_about, list_claims,
+    list_endpoint_slices, list_events, list_nodes, list_pods, list_services, list_stateful_sets,
 };
 use kubectl_mariadb::failure::Kind;
 use kubectl_mariadb::model::fact::Fact;
 use kubectl_mariadb::model::kubernetes::{
-    ContainerEnd, ContainerState, NodeReady, Pod, PodManagement, StatefulSet, UpdateStrategy, VolumeSource,
+    ContainerEnd, ContainerState, NodeReady, Pod, PodManagement, StatefulSet, UpdateStrategy,
+    VolumeSource,
 };
 use kubectl_mariadb::model::names::Ordinal;
 use serde_json::{Value, json};
@@ -19,12 +20,17 @@ use crate::support::{Answer, Server};
 const SHOP: Scope<'_> = Scope::Namespace("shop");
 
 fn documents(name: &str) -> Vec<Value> {
-    let path = format!("{}/tests/fixtures/objects/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+    let path = format!(
+        "{}/tests/fixtures/objects/{name}.yaml",
+        env!("CARGO_MANIFEST_DIR")
+    );
     serde_saphyr::from_multiple(&std::fs::read_to_string(path).unwrap()).unwrap()
 }
 
 fn list(items: impl IntoIterator<Item = Value>) -> Answer {
-    Answer::Json(json!({ "kind": "List", "metadata": {}, "items": items.into_iter().collect::<Vec<_>>() }))
+    Answer::Json(
+        json!({ "kind": "List", "metadata": {}, "items": items.into_iter().collect::<Vec<_>>() }),
+    )
 }
 
 /// A server that answers every list with these objects.
@@ -42,15 +48,26 @@ fn known<T: std::fmt::Debug>(fact: Fact<ByNamespace<T>>, namespace: &str) -> Vec
 
 async fn sets(fixture: &str) -> BTreeMap<String, StatefulSet> {
     let server = with(&[fixture]).await;
-    let found = list_stateful_sets(&server.api().await, Scope::AllNamespaces, None).await.unwrap();
-    found.into_iter().map(|set| (set.name.clone(), set)).collect()
+    let found = list_stateful_sets(&server.api().await, Scope::AllNamespaces, None)
+        .await
+        .unwrap();
+    found
+        .into_iter()
+        .map(|set| (set.name.clone(), set))
+        .collect()
 }
 
 #[tokio::test]
 async fn sets_that_run_mariadb_are_recognised() {
     let sets = sets("sets").await;
-    assert_eq!(sets.keys().collect::<Vec<_>>(), ["chart", "forgotten", "plain", "unnamed"]);
-    let containers: Vec<&str> = sets.values().map(|set| set.layout.container.as_str()).collect();
+    assert_eq!(
+        sets.keys().collect::<Vec<_>>(),
+        ["chart", "forgotten", "plain", "unnamed"]
+    );
+    let containers: Vec<&str> = sets
+        .values()
+        .map(|set| set.layout.container.as_str())
+        .collect();
     assert_eq!(containers, ["mariadb-galera", "db", "server", "app"]);
 }
 
@@ -58,9 +75,26 @@ async fn sets_that_run_mariadb_are_recognised() {
 async fn a_set_is_read_with_its_defaults() {
     let sets = sets("sets").await;
     let plain = &sets["plain"];
-    assert_eq!((plain.replicas, plain.start, plain.generation, plain.observed_generation), (3, 1, 4, 3));
-    assert_eq!((plain.current_revision.as_str(), plain.update_revision.as_str()), ("plain-1", "plain-2"));
-    assert_eq!(plain.update_strategy, UpdateStrategy::RollingUpdate { partition: 2 });
+    assert_eq!(
+        (
+            plain.replicas,
+            plain.start,
+            plain.generation,
+            plain.observed_generation
+        ),
+        (3, 1, 4, 3)
+    );
+    assert_eq!(
+        (
+            plain.current_revision.as_str(),
+            plain.update_revision.as_str()
+        ),
+        ("plain-1", "plain-2")
+    );
+    assert_eq!(
+        plain.update_strategy,
+        UpdateStrategy::RollingUpdate { partition: 2 }
+    );
     assert_eq!(plain.pod_management, PodManagement::OrderedReady);
     assert!(plain.deletes_claims_when_scaled && !plain.deletes_claims_when_deleted);
     assert!(sets["chart"].deletes_claims_when_deleted);
@@ -68,8 +102,18 @@ async fn a_set_is_read_with_its_defaults() {
     assert_eq!(sets["chart"].update_strategy, UpdateStrategy::OnDelete);
     assert_eq!(sets["chart"].pod_management, PodManagement::Parallel);
     let forgotten = &sets["forgotten"];
-    assert_eq!((forgotten.replicas, forgotten.start, forgotten.deletes_claims_when_scaled), (1, 0, false));
-    assert_eq!(forgotten.update_strategy, UpdateStrategy::RollingUpdate { partition: 0 });
+    assert_eq!(
+        (
+            forgotten.replicas,
+            forgotten.start,
+            forgotten.deletes_claims_when_scaled
+        ),
+        (1, 0, false)
+    );
+    assert_eq!(
+        forgotten.update_strategy,
+        UpdateStrategy::RollingUpdate { partition: 0 }
+    );
 }
 
 #[tokio::test]
@@ -79,13 +123,31 @@ async fn the_data_directory_comes_first_with_its_location() {
         let mount = &sets[name].layout.mounts[0];
         (mount.path.clone(), mount.source.clone())
     };
-    assert_eq!(first("plain"), ("/var/lib/mysql".into(), VolumeSource::Claim));
-    assert_eq!(first("chart"), ("/bitnami/mariadb".into(), VolumeSource::Claim));
-    assert_eq!(first("forgotten"), ("/var/lib/mysql".into(), VolumeSource::EmptyDir));
-    assert_eq!(first("unnamed"), ("/var/lib/mysql/".into(), VolumeSource::Claim));
+    assert_eq!(
+        first("plain"),
+        ("/var/lib/mysql".into(), VolumeSource::Claim)
+    );
+    assert_eq!(
+        first("chart"),
+        ("/bitnami/mariadb".into(), VolumeSource::Claim)
+    );
+    assert_eq!(
+        first("forgotten"),
+        ("/var/lib/mysql".into(), VolumeSource::EmptyDir)
+    );
+    assert_eq!(
+        first("unnamed"),
+        ("/var/lib/mysql/".into(), VolumeSource::Claim)
+    );
     assert_eq!(sets["plain"].layout.mounts.len(), 3);
     let named = |name: &str| sets[name].layout.named_claims.clone();
-    assert_eq!((named("unnamed"), named("plain")), ([("data".to_owned(), "old-disk".to_owned())].into(), BTreeMap::new()));
+    assert_eq!(
+        (named("unnamed"), named("plain")),
+        (
+            [("data".to_owned(), "old-disk".to_owned())].into(),
+            BTreeMap::new()
+        )
+    );
 }
 
 #[tokio::test]
@@ -93,28 +155,60 @@ async fn only_a_switch_that_always_works_is_reported() {
     let sets = sets("sets").await;
     let switches = |name: &str| sets[name].layout.bootstrap_switches.clone();
     assert_eq!(switches("plain"), [""; 0]);
-    assert_eq!(switches("chart"), ["env: MARIADB_GALERA_CLUSTER_BOOTSTRAP=yes"]);
-    assert_eq!(switches("forgotten"), ["args: --wsrep-new-cluster", "args: gcomm://"]);
+    assert_eq!(
+        switches("chart"),
+        ["env: MARIADB_GALERA_CLUSTER_BOOTSTRAP=yes"]
+    );
+    assert_eq!(
+        switches("forgotten"),
+        ["args: --wsrep-new-cluster", "args: gcomm://"]
+    );
 }
 
 #[tokio::test]
 async fn the_operators_sets_and_pods_are_understood() {
     for fixture in ["galera-statefulset", "replication-statefulset"] {
         let layout = sets(fixture).await.into_values().next().unwrap().layout;
-        assert_eq!((layout.container.as_str(), layout.mounts[0].path.as_str()), ("mariadb", "/var/lib/mysql"), "{fixture}");
+        assert_eq!(
+            (layout.container.as_str(), layout.mounts[0].path.as_str()),
+            ("mariadb", "/var/lib/mysql"),
+            "{fixture}"
+        );
         assert_eq!(layout.mounts[0].source, VolumeSource::Claim);
         assert_eq!(layout.bootstrap_switches, [""; 0]);
     }
     let set = sets("galera-statefulset").await.remove("gal").unwrap();
     let server = with(&["galera-pods", "job-pod"]).await;
-    let pods = list_pods(&server.api().await, Scope::Namespace("mg"), &Pods::OfAnySet).await.unwrap();
-    let pods: BTreeMap<Ordinal, Pod> = pods.into_values().flatten().filter_map(|pod| pod.of(&set)).collect();
-    assert_eq!(pods.keys().copied().collect::<Vec<_>>(), [Ordinal(0), Ordinal(1), Ordinal(2)]);
+    let pods = list_pods(&server.api().await, Scope::Namespace("mg"), &Pods::OfAnySet)
+        .await
+        .unwrap();
+    let pods: BTreeMap<Ordinal, Pod> = pods
+        .into_values()
+        .flatten()
+        .filter_map(|pod| pod.of(&set))
+        .collect();
+    assert_eq!(
+        pods.keys().copied().collect::<Vec<_>>(),
+        [Ordinal(0), Ordinal(1), Ordinal(2)]
+    );
     let pod = &pods[&Ordinal(0)];
-    assert_eq!((pod.phase.as_str(), pod.ready, pod.node.as_deref()), ("Running", true, Some("n3")));
+    assert_eq!(
+        (pod.phase.as_str(), pod.ready, pod.node.as_deref()),
+        ("Running", true, Some("n3"))
+    );
     assert_eq!(pod.claims, ["storage-gal-0", "galera-gal-0"]);
-    assert_eq!(pod.containers.iter().map(|container| container.name.as_str()).collect::<Vec<_>>(), ["mariadb", "agent"]);
-    assert!(pod.containers.iter().all(|container| matches!(container.state, ContainerState::Running { since: Some(_) })));
+    assert_eq!(
+        pod.containers
+            .iter()
+            .map(|container| container.name.as_str())
+            .collect::<Vec<_>>(),
+        ["mariadb", "agent"]
+    );
+    assert!(
+        pod.containers
+            .iter()
+            .all(|container| matches!(container.state, ContainerState::Running { since: Some(_) }))
+    );
     assert_eq!(pod.revision.as_deref(), Some(set.update_revision.as_str()));
 }
 
@@ -123,55 +217,138 @@ async fn pods_in_trouble_keep_the_words_of_kubernetes_and_foreign_pods_are_left_
     let set = sets("sets").await.remove("plain").unwrap();
     let server = with(&["states"]).await;
     let api = server.api().await;
-    let found = list_pods(&api, SHOP, &Pods::Ordinals { set: "plain", ordinals: 0..3 }).await.unwrap();
+    let found = list_pods(
+        &api,
+        SHOP,
+        &Pods::Ordinals {
+            set: "plain",
+            ordinals: 0..3,
+        },
+    )
+    .await
+    .unwrap();
     assert_eq!(server.log().rounds()[0].len(), 1);
     assert!(
-        server.log().text().contains("statefulset.kubernetes.io/pod-name in (plain-0,plain-1,plain-2)"),
+        server
+            .log()
+            .text()
+            .contains("statefulset.kubernetes.io/pod-name in (plain-0,plain-1,plain-2)"),
         "{}",
         server.log().text()
     );
-    let pods: BTreeMap<Ordinal, Pod> = found["shop"].iter().cloned().filter_map(|pod| pod.of(&set)).collect();
-    assert_eq!(pods.keys().copied().collect::<Vec<_>>(), [Ordinal(1), Ordinal(2)]);
+    let pods: BTreeMap<Ordinal, Pod> = found["shop"]
+        .iter()
+        .cloned()
+        .filter_map(|pod| pod.of(&set))
+        .collect();
+    assert_eq!(
+        pods.keys().copied().collect::<Vec<_>>(),
+        [Ordinal(1), Ordinal(2)]
+    );
 
     let crashing = &pods[&Ordinal(1)];
     assert!(crashing.deletion.is_some() && !crashing.ready);
-    assert_eq!((crashing.ip.as_deref(), crashing.claims.as_slice()), (Some("10.0.0.7"), ["data-plain-1".to_owned()].as_slice()));
+    assert_eq!(
+        (crashing.ip.as_deref(), crashing.claims.as_slice()),
+        (Some("10.0.0.7"), ["data-plain-1".to_owned()].as_slice())
+    );
     assert_eq!(crashing.containers[0].state, ContainerState::Unreported);
     let database = &crashing.containers[1];
     assert_eq!(database.restarts, 5);
-    let waiting = ContainerState::Waiting { reason: "CrashLoopBackOff".into(), message: "back-off 2m40s".into() };
+    let waiting = ContainerState::Waiting {
+        reason: "CrashLoopBackOff".into(),
+        message: "back-off 2m40s".into(),
+    };
     assert_eq!(database.state, waiting);
     let at = Some("2026-01-02T03:50:00Z".parse().unwrap());
     assert_eq!(
         database.last_end,
-        Some(ContainerEnd { exit_code: 137, signal: Some(9), reason: "OOMKilled".into(), started: None, at })
+        Some(ContainerEnd {
+            exit_code: 137,
+            signal: Some(9),
+            reason: "OOMKilled".into(),
+            started: None,
+            at
+        })
     );
-    assert!(matches!(&crashing.init_containers[0].state, ContainerState::Terminated(end) if end.exit_code == 0));
+    assert!(
+        matches!(&crashing.init_containers[0].state, ContainerState::Terminated(end) if end.exit_code == 0)
+    );
 
     let pending = &pods[&Ordinal(2)];
-    assert_eq!(pending.unscheduled.as_deref(), Some("Unschedulable: 0/3 nodes are available"));
-    assert_eq!((pending.node.as_deref(), pending.revision.as_deref()), (None, None));
+    assert_eq!(
+        pending.unscheduled.as_deref(),
+        Some("Unschedulable: 0/3 nodes are available")
+    );
+    assert_eq!(
+        (pending.node.as_deref(), pending.revision.as_deref()),
+        (None, None)
+    );
 }
 
 #[tokio::test]
 async fn claims_services_and_endpoints_are_read() {
-    let claims = known(list_claims(&with(&["galera-pvc"]).await.api().await, Scope::AllNamespaces).await, "mg");
+    let claims = known(
+        list_claims(
+            &with(&["galera-pvc"]).await.api().await,
+            Scope::AllNamespaces,
+        )
+        .await,
+        "mg",
+    );
     assert_eq!(claims.len(), 6);
-    assert!(claims.iter().all(|claim| claim.phase == "Bound" && claim.volume.is_some() && claim.deletion.is_none()));
-    let storage = claims.iter().find(|claim| claim.name == "galera-gal-0").unwrap();
-    assert_eq!((storage.capacity.as_deref(), storage.storage_class.as_deref()), (Some("100Mi"), Some("bed-dir")));
+    assert!(
+        claims.iter().all(|claim| claim.phase == "Bound"
+            && claim.volume.is_some()
+            && claim.deletion.is_none())
+    );
+    let storage = claims
+        .iter()
+        .find(|claim| claim.name == "galera-gal-0")
+        .unwrap();
+    assert_eq!(
+        (
+            storage.capacity.as_deref(),
+            storage.storage_class.as_deref()
+        ),
+        (Some("100Mi"), Some("bed-dir"))
+    );
 
-    let services = known(list_services(&with(&["galera-services"]).await.api().await, Scope::AllNamespaces).await, "mg");
-    let internal = services.iter().find(|service| service.name == "gal-internal").unwrap();
+    let services = known(
+        list_services(
+            &with(&["galera-services"]).await.api().await,
+            Scope::AllNamespaces,
+        )
+        .await,
+        "mg",
+    );
+    let internal = services
+        .iter()
+        .find(|service| service.name == "gal-internal")
+        .unwrap();
     assert!(internal.headless && internal.publishes_not_ready);
-    let primary = services.iter().find(|service| service.name == "gal-primary").unwrap();
+    let primary = services
+        .iter()
+        .find(|service| service.name == "gal-primary")
+        .unwrap();
     assert!(!primary.headless);
     assert_eq!(services.len(), 4);
 
-    let slices =
-        known(list_endpoint_slices(&with(&["galera-endpointslices"]).await.api().await, Scope::AllNamespaces).await, "mg");
+    let slices = known(
+        list_endpoint_slices(
+            &with(&["galera-endpointslices"]).await.api().await,
+            Scope::AllNamespaces,
+        )
+        .await,
+        "mg",
+    );
     let of = |name: &str| slices.iter().find(|slice| slice.service == name).unwrap();
-    assert_eq!(of("gal").endpoints, ["gal-0", "gal-1", "gal-2"].map(|pod| (pod.to_owned(), true)).into());
+    assert_eq!(
+        of("gal").endpoints,
+        ["gal-0", "gal-1", "gal-2"]
+            .map(|pod| (pod.to_owned(), true))
+            .into()
+    );
 }
 
 #[tokio::test]
@@ -186,9 +363,15 @@ async fn an_absent_ready_condition_of_an_endpoint_counts_as_ready() {
         ])
     })
     .await;
-    let slices = known(list_endpoint_slices(&server.api().await, SHOP).await, "shop");
+    let slices = known(
+        list_endpoint_slices(&server.api().await, SHOP).await,
+        "shop",
+    );
     assert_eq!(slices.len(), 2);
-    assert_eq!(slices[0].endpoints, BTreeMap::from([("a".to_owned(), true), ("b".to_owned(), false)]));
+    assert_eq!(
+        slices[0].endpoints,
+        BTreeMap::from([("a".to_owned(), true), ("b".to_owned(), false)])
+    );
 }
 
 #[tokio::test]
@@ -205,17 +388,38 @@ async fn nodes_are_ready_not_ready_or_unknown() {
     })
     .await;
     let api = server.api().await;
-    let Fact::Known(nodes) = list_nodes(&api).await else { panic!() };
+    let Fact::Known(nodes) = list_nodes(&api).await else {
+        panic!()
+    };
     let since = Some("2026-01-02T03:04:05Z".parse().unwrap());
     let ready: Vec<NodeReady> = nodes.iter().map(|node| node.ready.clone()).collect();
-    assert_eq!(ready, [NodeReady::Yes, NodeReady::No("R: words".into()), NodeReady::Unresponsive { since }]);
     assert_eq!(
-        (nodes[0].cordoned, nodes[1].cordoned, nodes[0].taints.as_slice()),
+        ready,
+        [
+            NodeReady::Yes,
+            NodeReady::No("R: words".into()),
+            NodeReady::Unresponsive { since }
+        ]
+    );
+    assert_eq!(
+        (
+            nodes[0].cordoned,
+            nodes[1].cordoned,
+            nodes[0].taints.as_slice()
+        ),
         (true, false, ["k:NoExecute".to_owned()].as_slice())
     );
     // A node that is gone is no error.
-    let Fact::Known(named) = get_nodes(&api, ["b", "gone"]).await else { panic!() };
-    assert_eq!(named.iter().map(|node| node.name.as_str()).collect::<Vec<_>>(), ["b"]);
+    let Fact::Known(named) = get_nodes(&api, ["b", "gone"]).await else {
+        panic!()
+    };
+    assert_eq!(
+        named
+            .iter()
+            .map(|node| node.name.as_str())
+            .collect::<Vec<_>>(),
+        ["b"]
+    );
 }
 
 #[tokio::test]
@@ -226,12 +430,24 @@ async fn events_of_the_set_its_pods_and_claims_are_about_it() {
     };
     let server = Server::start(move |request| {
         // What is written everywhere all the time stays out; `Killing` comes in.
-        let fields = request.query("fieldSelector").unwrap_or_default().to_owned();
-        assert!(fields.contains("reason!=Pulled") && !fields.contains("Killing") && !fields.contains("type"), "{fields}");
+        let fields = request
+            .query("fieldSelector")
+            .unwrap_or_default()
+            .to_owned();
+        assert!(
+            fields.contains("reason!=Pulled")
+                && !fields.contains("Killing")
+                && !fields.contains("type"),
+            "{fields}"
+        );
         list([
             event("Pod", "plain-1", "2026-01-02T03:04:06Z"),
             event("StatefulSet", "plain", "2026-01-02T03:04:05Z"),
-            event("PersistentVolumeClaim", "data-plain-2", "2026-01-02T03:04:07Z"),
+            event(
+                "PersistentVolumeClaim",
+                "data-plain-2",
+                "2026-01-02T03:04:07Z",
+            ),
             event("Pod", "plain-x", "2026-01-02T03:04:08Z"),
             event("Pod", "other-1", "2026-01-02T03:04:08Z"),
         ])
@@ -239,8 +455,19 @@ async fn events_of_the_set_its_pods_and_claims_are_about_it() {
     .await;
     let set = sets("sets").await.remove("plain").unwrap();
     let events = known(list_events(&server.api().await, SHOP).await, "shop");
-    let about: Vec<&str> = events.iter().filter(|event| is_about(event, &set)).map(|event| event.object.as_str()).collect();
-    assert_eq!(about, ["StatefulSet/plain", "Pod/plain-1", "PersistentVolumeClaim/data-plain-2"]);
+    let about: Vec<&str> = events
+        .iter()
+        .filter(|event| is_about(event, &set))
+        .map(|event| event.object.as_str())
+        .collect();
+    assert_eq!(
+        about,
+        [
+            "StatefulSet/plain",
+            "Pod/plain-1",
+            "PersistentVolumeClaim/data-plain-2"
+        ]
+    );
     assert_eq!(events[0].count, 3);
 }
 
@@ -252,35 +479,63 @@ async fn long_lists_come_in_pages_and_start_again_when_a_page_expires() {
         assert_eq!(request.query("limit"), Some("500"));
         match request.query("continue") {
             None => Answer::Json(json!({ "metadata": { "continue": "second" }, "items": [set] })),
-            Some("second") if !expired.swap(true, std::sync::atomic::Ordering::SeqCst) => Answer::error(410, "too old"),
-            Some("second") => Answer::Json(json!({ "metadata": { "continue": "" }, "items": [set] })),
+            Some("second") if !expired.swap(true, std::sync::atomic::Ordering::SeqCst) => {
+                Answer::error(410, "too old")
+            }
+            Some("second") => {
+                Answer::Json(json!({ "metadata": { "continue": "" }, "items": [set] }))
+            }
             other => panic!("{other:?}"),
         }
     })
     .await;
-    let sets = list_stateful_sets(&server.api().await, SHOP, Some("app=g")).await.unwrap();
+    let sets = list_stateful_sets(&server.api().await, SHOP, Some("app=g"))
+        .await
+        .unwrap();
     assert_eq!((sets.len(), server.log().len()), (2, 4));
-    assert!(server.log().text().contains("labelSelector=app=g"), "{}", server.log().text());
+    assert!(
+        server.log().text().contains("labelSelector=app=g"),
+        "{}",
+        server.log().text()
+    );
 }
 
 #[tokio::test]
 async fn a_set_by_name_is_found_missing_or_something_else() {
     let server = Server::start(|request| match request.path.as_str() {
-        "/apis/apps/v1/namespaces/shop/statefulsets/plain" => Answer::Json(documents("sets").remove(0)),
-        "/apis/apps/v1/namespaces/shop/statefulsets/cache" => Answer::Json(documents("sets").pop().unwrap()),
+        "/apis/apps/v1/namespaces/shop/statefulsets/plain" => {
+            Answer::Json(documents("sets").remove(0))
+        }
+        "/apis/apps/v1/namespaces/shop/statefulsets/cache" => {
+            Answer::Json(documents("sets").pop().unwrap())
+        }
         _ => Answer::error(404, "statefulsets.apps not found"),
     })
     .await;
     let api = server.api().await;
-    assert_eq!(get_stateful_set(&api, "shop", "plain").await.unwrap().name, "plain");
+    assert_eq!(
+        get_stateful_set(&api, "shop", "plain").await.unwrap().name,
+        "plain"
+    );
     let missing = get_stateful_set(&api, "shop", "nothing").await.unwrap_err();
-    assert_eq!((missing.kind, missing.message.as_str()), (Kind::NotFound, "there is no StatefulSet nothing in namespace shop"));
+    assert_eq!(
+        (missing.kind, missing.message.as_str()),
+        (
+            Kind::NotFound,
+            "there is no StatefulSet nothing in namespace shop"
+        )
+    );
     let other = get_stateful_set(&api, "shop", "cache").await.unwrap_err();
     assert_eq!(
         (other.kind, other.message.as_str()),
-        (Kind::NotFound, "the StatefulSet cache in namespace shop does not run MariaDB")
+        (
+            Kind::NotFound,
+            "the StatefulSet cache in namespace shop does not run MariaDB"
+        )
     );
-    let odd = get_stateful_set(&api, "shop", "../secrets/x").await.unwrap_err();
+    let odd = get_stateful_set(&api, "shop", "../secrets/x")
+        .await
+        .unwrap_err();
     assert_eq!(odd.kind, Kind::Usage);
     assert_eq!(server.log().len(), 3);
 }

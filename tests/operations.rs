@@ -82,7 +82,11 @@ struct Counted {
 impl Fates {
     /// The request of this number, among those that `of` counts, has this fate.
     fn new(of: Of, fate: Option<(usize, Fate)>) -> Self {
-        Self(Arc::new(Mutex::new(Counted { of, fate, ..Counted::default() })))
+        Self(Arc::new(Mutex::new(Counted {
+            of,
+            fate,
+            ..Counted::default()
+        })))
     }
 
     fn count(&self) -> usize {
@@ -142,11 +146,19 @@ fn watch(world: &Shared) {
     if let Engine::Gtid(_) = cluster.engine {
         let ordinals: Vec<u32> = cluster.members.keys().copied().collect();
         let replication = cluster.as_replication();
-        let writable = |ordinal: &&u32| replication.runs(**ordinal) && !replication.server(**ordinal).read_only;
+        let writable = |ordinal: &&u32| {
+            replication.runs(**ordinal) && !replication.server(**ordinal).read_only
+        };
         let writable = ordinals.iter().filter(writable).count();
-        assert!(writable <= 1 || cluster.seeding.open, "two servers take writes");
+        assert!(
+            writable <= 1 || cluster.seeding.open,
+            "two servers take writes"
+        );
     } else if cluster.controller.stray.is_none() {
-        assert!(cluster.as_galera().primaries().len() <= 1, "two primary components");
+        assert!(
+            cluster.as_galera().primaries().len() <= 1,
+            "two primary components"
+        );
     }
     let kept = cluster.controller.prunes || cluster.members.values().all(|member| member.has_claim);
     assert!(kept, "a volume was deleted");
@@ -158,8 +170,18 @@ type Standing = (u32, u32, bool, Vec<Vec<u32>>);
 fn standing(world: &Shared) -> Standing {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    let primaries = cluster.as_galera().primaries().into_iter().map(|members| members.into_iter().collect()).collect();
-    (cluster.replicas, cluster.controller.start, cluster.controller.deletes_claims, primaries)
+    let primaries = cluster
+        .as_galera()
+        .primaries()
+        .into_iter()
+        .map(|members| members.into_iter().collect())
+        .collect();
+    (
+        cluster.replicas,
+        cluster.controller.start,
+        cluster.controller.deletes_claims,
+        primaries,
+    )
 }
 
 fn runs(deletes: bool) -> Standing {
@@ -171,7 +193,11 @@ fn down() -> Standing {
 }
 
 fn unfinished(world: &Shared) -> bool {
-    !world.lock().config_maps.kept("kubectl-mariadb.db", "current").is_null()
+    !world
+        .lock()
+        .config_maps
+        .kept("kubectl-mariadb.db", "current")
+        .is_null()
 }
 
 /// Without what was waited for, which differs from run to run.
@@ -204,17 +230,33 @@ async fn stopped(ordered: bool, deletes: bool) -> Shared {
 async fn a_cluster_stops_and_starts_again() {
     for (ordered, deletes) in [(true, false), (false, true), (true, true), (false, false)] {
         let world = stopped(ordered, deletes).await;
-        assert_eq!(standing(&world), down(), "ordered {ordered}, deletes {deletes}");
+        assert_eq!(
+            standing(&world),
+            down(),
+            "ordered {ordered}, deletes {deletes}"
+        );
         assert!(!unfinished(&world));
         let position = world.lock().cluster("db").as_galera().position(0);
         let server = serve(&world, &Fates::default()).await;
         played(&server, START, 0).await;
         assert_eq!(standing(&world), runs(deletes));
         assert!(!unfinished(&world));
-        assert!(world.lock().cluster("db").bootstrap_node().is_none(), "the bootstrap pod still exists");
-        assert!(world.lock().config_maps.kept("kubectl-mariadb.db", "stopped").is_null());
+        assert!(
+            world.lock().cluster("db").bootstrap_node().is_none(),
+            "the bootstrap pod still exists"
+        );
+        assert!(
+            world
+                .lock()
+                .config_maps
+                .kept("kubectl-mariadb.db", "stopped")
+                .is_null()
+        );
         let history = |position: &str| position.split(':').next().unwrap().to_owned();
-        assert_eq!(history(&world.lock().cluster("db").as_galera().position(2)), history(&position));
+        assert_eq!(
+            history(&world.lock().cluster("db").as_galera().position(2)),
+            history(&position)
+        );
     }
 }
 
@@ -225,12 +267,35 @@ async fn every_request_that_changes_something_can_be_shown() {
     let server = serve(&world, &Fates::default()).await;
     let quiet = played(&server, &["stop", "db", "--dry-run=server"], 0).await;
     assert!(!quiet.stderr.contains("PATCH "), "{}", quiet.stderr);
-    let proven = played(&server, &["stop", "db", "--dry-run=server", "--show-requests"], 0).await;
-    let patches: Vec<&str> = proven.stderr.lines().filter(|line| line.starts_with("PATCH ")).collect();
-    assert!(patches.len() == 3 && patches.iter().all(|line| line.contains("dryRun=All")), "{}", proven.stderr);
-    assert!(proven.stderr.contains(r#"{"op":"replace","path":"/spec/replicas","value":2}"#), "{}", proven.stderr);
+    let proven = played(
+        &server,
+        &["stop", "db", "--dry-run=server", "--show-requests"],
+        0,
+    )
+    .await;
+    let patches: Vec<&str> = proven
+        .stderr
+        .lines()
+        .filter(|line| line.starts_with("PATCH "))
+        .collect();
+    assert!(
+        patches.len() == 3 && patches.iter().all(|line| line.contains("dryRun=All")),
+        "{}",
+        proven.stderr
+    );
+    assert!(
+        proven
+            .stderr
+            .contains(r#"{"op":"replace","path":"/spec/replicas","value":2}"#),
+        "{}",
+        proven.stderr
+    );
     let done = played(&server, &["stop", "db", "-y", "--show-requests"], 0).await;
-    let sent = done.stderr.lines().filter(|line| line.starts_with("PATCH /apis/apps/v1/") && !line.contains("dryRun")).count();
+    let sent = done
+        .stderr
+        .lines()
+        .filter(|line| line.starts_with("PATCH /apis/apps/v1/") && !line.contains("dryRun"))
+        .count();
     assert_eq!((sent, standing(&world)), (3, down()), "{}", done.stderr);
 }
 
@@ -241,7 +306,15 @@ async fn two_at_once_do_not_take_each_others_steps() {
     let (one, other) = tokio::join!(run_quickly(&server, STOP), run_quickly(&server, STOP));
     let mut exits = [one.exit, other.exit];
     exits.sort_unstable();
-    assert_eq!(exits, [0, 5], "{}{}\n{}{}", one.stdout, one.stderr, other.stdout, other.stderr);
+    assert_eq!(
+        exits,
+        [0, 5],
+        "{}{}\n{}{}",
+        one.stdout,
+        one.stderr,
+        other.stdout,
+        other.stderr
+    );
     assert_eq!(standing(&world), down());
 }
 
@@ -252,12 +325,22 @@ async fn until(holds: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), looks).await.expect("the condition never became true");
+    tokio::time::timeout(Duration::from_secs(30), looks)
+        .await
+        .expect("the condition never became true");
 }
 
 /// The plugin that stops the cluster, with heartbeats.
 fn beating(server: &Server) -> impl Future<Output = Run> {
-    run_at(server, STOP, Pace { beat: Duration::from_millis(20), patience: Duration::from_secs(60), ..QUICK })
+    run_at(
+        server,
+        STOP,
+        Pace {
+            beat: Duration::from_millis(20),
+            patience: Duration::from_secs(60),
+            ..QUICK
+        },
+    )
 }
 
 #[tokio::test]
@@ -270,15 +353,35 @@ async fn an_operation_that_is_being_carried_out_is_not_taken_over() {
         let run = played(&server, RESUME, 5).await;
         assert!(run.stdout.contains("MDB721"), "{}", run.stdout);
         let asked = played(&server, &["operation", "stop", "db"], 0).await;
-        assert!(asked.stdout.contains("is asked to stop"), "{}", asked.stdout);
+        assert!(
+            asked.stdout.contains("is asked to stop"),
+            "{}",
+            asked.stdout
+        );
         world.lock().cluster("db").controller.idle = false;
     };
     let (first, ()) = tokio::join!(beating(&server), other);
     assert_eq!(first.exit, 130, "{}{}", first.stdout, first.stderr);
-    assert!(first.stderr.contains("stopping after this step; press Ctrl-C again to exit at once"), "{}", first.stderr);
-    let message = first.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(message.starts_with("Stopped after the step \"stop db-2, and wait"), "{message}");
-    assert!(message.contains("The stop of db is unfinished."), "{message}");
+    assert!(
+        first
+            .stderr
+            .contains("stopping after this step; press Ctrl-C again to exit at once"),
+        "{}",
+        first.stderr
+    );
+    let message = first
+        .stdout
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    assert!(
+        message.starts_with("Stopped after the step \"stop db-2, and wait"),
+        "{message}"
+    );
+    assert!(
+        message.contains("The stop of db is unfinished."),
+        "{message}"
+    );
     played(&server, RESUME, 0).await;
     assert_eq!(standing(&world), down());
 }

@@ -27,7 +27,12 @@ struct Command {
 
 impl Command {
     const fn new(name: &'static str, args: &'static [&'static str], world: fn() -> Shared) -> Self {
-        Self { name, args, world, first: &[] }
+        Self {
+            name,
+            args,
+            world,
+            first: &[],
+        }
     }
 
     const fn after(self, first: &'static [&'static str]) -> Self {
@@ -51,7 +56,10 @@ impl Command {
             "operation",
             "pvc",
         ];
-        VERBS.contains(&self.args[0]) || ["recover", "bootstrap"].iter().any(|verb| self.args.contains(verb))
+        VERBS.contains(&self.args[0])
+            || ["recover", "bootstrap"]
+                .iter()
+                .any(|verb| self.args.contains(verb))
     }
 }
 
@@ -122,7 +130,9 @@ pub fn diverged() -> Shared {
 
 /// Three servers whose primary is not the pod that is replaced last.
 pub fn led_by_another() -> Shared {
-    World::with([Cluster::replication("shop", "db", 3).led_by(1).controlled(false)])
+    World::with([Cluster::replication("shop", "db", 3)
+        .led_by(1)
+        .controlled(false)])
 }
 
 /// The server of the primary does not respond.
@@ -140,11 +150,15 @@ pub fn scaled_in() -> Shared {
 }
 
 pub fn operated() -> Shared {
-    World::with([Cluster::galera("shop", "db", 3).controlled(false).operated()])
+    World::with([Cluster::galera("shop", "db", 3)
+        .controlled(false)
+        .operated()])
 }
 
 fn seeding() -> Shared {
-    World::with([Cluster::replication("shop", "db", 3).controlled(false).seeding()])
+    World::with([Cluster::replication("shop", "db", 3)
+        .controlled(false)
+        .seeding()])
 }
 
 fn managed() -> Shared {
@@ -163,13 +177,18 @@ fn with_secret() -> Shared {
 }
 
 pub fn fleet() -> Shared {
-    World::with([Cluster::galera("shop", "db", 3), Cluster::replication("shop", "users", 3).managed()])
+    World::with([
+        Cluster::galera("shop", "db", 3),
+        Cluster::replication("shop", "users", 3).managed(),
+    ])
 }
 
 /// A server that answers the statement below.
 fn answering() -> Shared {
     let world = World::with([Cluster::replication("shop", "db", 3)]);
-    world.lock().reply("SELECT 1", Reply::rows(&["1"], &[&[Some("1")]]));
+    world
+        .lock()
+        .reply("SELECT 1", Reply::rows(&["1"], &[&[Some("1")]]));
     world
 }
 
@@ -193,81 +212,241 @@ const SUSPEND: &[&str] = &["suspend", "db", "--yes"];
 /// Every command that sends requests to the API server.
 const COMMANDS: &[Command] = &[
     Command::new("status NAME", &["status", "db"], galera),
-    Command::new("status NAME (a member of Galera crashes)", &["status", "db"], crashes),
-    Command::new("status NAME (of mariadb-operator)", &["status", "db"], managed),
+    Command::new(
+        "status NAME (a member of Galera crashes)",
+        &["status", "db"],
+        crashes,
+    ),
+    Command::new(
+        "status NAME (of mariadb-operator)",
+        &["status", "db"],
+        managed,
+    ),
     Command::new("status (all of a namespace)", &["status"], fleet),
     Command::new("status -A", &["status", "-A"], fleet),
     // The second check of `wait` comes after eight seconds: by then everything is watched.
     Command::new("wait NAME", &["wait", "db", "--for=healthy"], managed),
     Command::new("can-stop POD", &["can-stop", "db-0"], replication),
-    Command::new("can-stop --node NODE", &["can-stop", "--node", "n1"], managed),
-    Command::new("can-stop --zone ZONE", &["can-stop", "--zone", "zone-n1"], managed),
-    Command::new("status NAME --password-from …", &["status", "db", "--password-from", "secret/db-root:password"], with_secret),
-    Command::new("status NAME --no-exec", &["status", "db", "--no-exec"], galera),
+    Command::new(
+        "can-stop --node NODE",
+        &["can-stop", "--node", "n1"],
+        managed,
+    ),
+    Command::new(
+        "can-stop --zone ZONE",
+        &["can-stop", "--zone", "zone-n1"],
+        managed,
+    ),
+    Command::new(
+        "status NAME --password-from …",
+        &["status", "db", "--password-from", "secret/db-root:password"],
+        with_secret,
+    ),
+    Command::new(
+        "status NAME --no-exec",
+        &["status", "db", "--no-exec"],
+        galera,
+    ),
     Command::new("sql NAME", &["sql", "db", "-e", "SELECT 1"], answering),
-    Command::new("sql (the only cluster)", &["sql", "-e", "SELECT 1"], answering),
-    Command::new("galera grastate NAME", &["galera", "grastate", "db"], galera),
+    Command::new(
+        "sql (the only cluster)",
+        &["sql", "-e", "SELECT 1"],
+        answering,
+    ),
+    Command::new(
+        "galera grastate NAME",
+        &["galera", "grastate", "db"],
+        galera,
+    ),
     Command::new(
         "galera grastate NAME --recover-positions (everything down)",
         &["galera", "grastate", "db", "--recover-positions", "--yes"],
         killed,
     ),
-    Command::new("stop NAME --dry-run=server", &["stop", "db", "--dry-run=server"], controlled),
+    Command::new(
+        "stop NAME --dry-run=server",
+        &["stop", "db", "--dry-run=server"],
+        controlled,
+    ),
     Command::new("stop NAME", STOP, controlled),
     Command::new("start NAME", &["start", "db", "--yes"], controlled).after(STOP),
     Command::new("stop NAME (of mariadb-operator)", STOP, operated),
-    Command::new("start NAME (of mariadb-operator)", &["start", "db", "--yes"], operated).after(STOP),
+    Command::new(
+        "start NAME (of mariadb-operator)",
+        &["start", "db", "--yes"],
+        operated,
+    )
+    .after(STOP),
     Command::new("suspend NAME", SUSPEND, operated),
     Command::new("unsuspend NAME", &["unsuspend", "db", "--yes"], operated).after(SUSPEND),
-    Command::new("galera recover NAME (everything down)", &["galera", "recover", "db", "--yes"], crashed),
-    Command::new("galera bootstrap POD (everything down)", &["galera", "bootstrap", "db-1", "--yes"], crashed),
-    Command::new("scale NAME --replicas N", &["scale", "db", "--replicas", "2", "--yes"], controlled),
-    Command::new("scale NAME --replicas N (a new replica)", &["scale", "db", "--replicas", "4", "--yes"], replicating),
+    Command::new(
+        "galera recover NAME (everything down)",
+        &["galera", "recover", "db", "--yes"],
+        crashed,
+    ),
+    Command::new(
+        "galera bootstrap POD (everything down)",
+        &["galera", "bootstrap", "db-1", "--yes"],
+        crashed,
+    ),
+    Command::new(
+        "scale NAME --replicas N",
+        &["scale", "db", "--replicas", "2", "--yes"],
+        controlled,
+    ),
+    Command::new(
+        "scale NAME --replicas N (a new replica)",
+        &["scale", "db", "--replicas", "4", "--yes"],
+        replicating,
+    ),
     Command::new(
         "scale NAME --replicas N --prune-pvcs (a volume is left)",
         &["scale", "db", "--replicas", "3", "--prune-pvcs", "--yes"],
         with_volume_left,
     ),
-    Command::new("scale NAME --replicas N (of mariadb-operator)", &["scale", "db", "--replicas", "4", "--yes"], seeding),
+    Command::new(
+        "scale NAME --replicas N (of mariadb-operator)",
+        &["scale", "db", "--replicas", "4", "--yes"],
+        seeding,
+    ),
     Command::new("rebuild POD", &["rebuild", "db-2", "--yes"], controlled),
-    Command::new("rebuild POD (a replica)", &["rebuild", "db-2", "--yes"], led_by_another),
-    Command::new("rebuild POD --new-volume (its node is lost)", &["rebuild", "db-2", "--new-volume", "--yes"], without_node),
+    Command::new(
+        "rebuild POD (a replica)",
+        &["rebuild", "db-2", "--yes"],
+        led_by_another,
+    ),
+    Command::new(
+        "rebuild POD --new-volume (its node is lost)",
+        &["rebuild", "db-2", "--new-volume", "--yes"],
+        without_node,
+    ),
     Command::new("upgrade NAME --image IMAGE", UPGRADE, controlled),
-    Command::new("upgrade NAME --image IMAGE (the primary moves first)", UPGRADE, led_by_another),
-    Command::new("upgrade NAME --image IMAGE (of mariadb-operator)", UPGRADE, operated),
+    Command::new(
+        "upgrade NAME --image IMAGE (the primary moves first)",
+        UPGRADE,
+        led_by_another,
+    ),
+    Command::new(
+        "upgrade NAME --image IMAGE (of mariadb-operator)",
+        UPGRADE,
+        operated,
+    ),
     Command::new("restart NAME", &["restart", "db", "--yes"], controlled),
-    Command::new("switchover NAME", &["switchover", "db", "--yes"], led_by_another),
-    Command::new("failover NAME (the primary hangs)", &["failover", "db", "--yes", "--timeout", "20s"], hangs),
+    Command::new(
+        "switchover NAME",
+        &["switchover", "db", "--yes"],
+        led_by_another,
+    ),
+    Command::new(
+        "failover NAME (the primary hangs)",
+        &["failover", "db", "--yes", "--timeout", "20s"],
+        hangs,
+    ),
     Command::new("backup create NAME", BACKUP, replicating),
-    Command::new("backup create NAME (on a PVC)", &["backup", "create", "db", "--to", "pvc/backups/a"], replicating),
-    Command::new("backup create NAME --method snapshot", SNAPSHOT, replicating),
-    Command::new("backup create NAME --method snapshot (that fails)", SNAPSHOT, failing_storage),
-    Command::new("backup list volumesnapshot/", &["backup", "list", "volumesnapshot/"], replicating),
+    Command::new(
+        "backup create NAME (on a PVC)",
+        &["backup", "create", "db", "--to", "pvc/backups/a"],
+        replicating,
+    ),
+    Command::new(
+        "backup create NAME --method snapshot",
+        SNAPSHOT,
+        replicating,
+    ),
+    Command::new(
+        "backup create NAME --method snapshot (that fails)",
+        SNAPSHOT,
+        failing_storage,
+    ),
+    Command::new(
+        "backup list volumesnapshot/",
+        &["backup", "list", "volumesnapshot/"],
+        replicating,
+    ),
     Command::new("backup show NAME", &["backup", "show", "db"], replicating),
-    Command::new("backup list pvc/NAME", &["backup", "list", "pvc/backups"], replicating),
-    Command::new("backup verify FILE --level start", &["backup", "verify", FILE, "--level", "start"], replicating).after(BACKUP),
-    Command::new("backup errant POD", &["backup", "errant", "db-2", "--to", FILE], diverged),
+    Command::new(
+        "backup list pvc/NAME",
+        &["backup", "list", "pvc/backups"],
+        replicating,
+    ),
+    Command::new(
+        "backup verify FILE --level start",
+        &["backup", "verify", FILE, "--level", "start"],
+        replicating,
+    )
+    .after(BACKUP),
+    Command::new(
+        "backup errant POD",
+        &["backup", "errant", "db-2", "--to", FILE],
+        diverged,
+    ),
     Command::new(
         "restore NAME --method physical",
-        &["restore", "db", "--method", "physical", "--from", "volumesnapshot/a", "--yes"],
+        &[
+            "restore",
+            "db",
+            "--method",
+            "physical",
+            "--from",
+            "volumesnapshot/a",
+            "--yes",
+        ],
         replicating,
     )
     .after(SNAPSHOT),
-    Command::new("restore NAME", &["restore", "db", "--from", FILE, "--yes"], replicating).after(BACKUP),
+    Command::new(
+        "restore NAME",
+        &["restore", "db", "--from", FILE, "--yes"],
+        replicating,
+    )
+    .after(BACKUP),
     Command::new("verify-data NAME", &["verify-data", "db"], replicating),
     Command::new("pvc list (all of a namespace)", &["pvc", "list"], fleet),
     Command::new("pvc list -A", &["pvc", "list", "-A"], fleet),
     Command::new("pvc list NAME", &["pvc", "list", "db"], scaled_in),
-    Command::new("pvc list NAME --inspect", &["pvc", "list", "db", "--inspect", "--yes"], scaled_in),
-    Command::new("pvc prune NAME", &["pvc", "prune", "db", "--yes"], scaled_in),
-    Command::new("pvc expand NAME --size SIZE", &["pvc", "expand", "db", "--size", "2Gi", "--yes"], controlled),
+    Command::new(
+        "pvc list NAME --inspect",
+        &["pvc", "list", "db", "--inspect", "--yes"],
+        scaled_in,
+    ),
+    Command::new(
+        "pvc prune NAME",
+        &["pvc", "prune", "db", "--yes"],
+        scaled_in,
+    ),
+    Command::new(
+        "pvc expand NAME --size SIZE",
+        &["pvc", "expand", "db", "--size", "2Gi", "--yes"],
+        controlled,
+    ),
     Command::new("operation list", &["operation", "list"], controlled).after(STOP),
-    Command::new("operation show NAME", &["operation", "show", "db"], controlled).after(STOP),
+    Command::new(
+        "operation show NAME",
+        &["operation", "show", "db"],
+        controlled,
+    )
+    .after(STOP),
     Command::new("version", &["version"], fleet),
-    Command::new("completion of names of clusters", &["__complete", "status", ""], fleet),
-    Command::new("completion of names of pods", &["__complete", "can-stop", ""], fleet),
-    Command::new("completion of names of nodes", &["__complete", "can-stop", "--node", ""], fleet),
-    Command::new("completion of names of namespaces", &["__complete", "-n", ""], fleet),
+    Command::new(
+        "completion of names of clusters",
+        &["__complete", "status", ""],
+        fleet,
+    ),
+    Command::new(
+        "completion of names of pods",
+        &["__complete", "can-stop", ""],
+        fleet,
+    ),
+    Command::new(
+        "completion of names of nodes",
+        &["__complete", "can-stop", "--node", ""],
+        fleet,
+    ),
+    Command::new(
+        "completion of names of namespaces",
+        &["__complete", "-n", ""],
+        fleet,
+    ),
 ];
 
 /// Concurrent runs of one command: some wait eight seconds for a second check.
@@ -283,37 +462,64 @@ const NEEDS_NOTHING: [&str; 2] = ["version", "completion"];
 const NOT_GRANTED: [&str; 2] = ["secrets", "deployments"];
 
 /// Runs a command with `denied` refused; returns its exit code and the permissions that its requests need.
-async fn permissions_of(command: &Command, denied: Option<&Permission>) -> (u8, BTreeSet<Permission>) {
+async fn permissions_of(
+    command: &Command,
+    denied: Option<&Permission>,
+) -> (u8, BTreeSet<Permission>) {
     let asked = Arc::new(Mutex::new(BTreeSet::new()));
     let (world, denied, log) = ((command.world)(), denied.cloned(), Arc::clone(&asked));
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("backup").display().to_string();
     let own = |args: &[&'static str]| -> Vec<String> {
-        args.iter().map(|arg| if *arg == FILE { file.clone() } else { (*arg).to_owned() }).collect()
+        args.iter()
+            .map(|arg| {
+                if *arg == FILE {
+                    file.clone()
+                } else {
+                    (*arg).to_owned()
+                }
+            })
+            .collect()
     };
     if !command.first.is_empty() {
         let first = own(command.first);
         let first: Vec<&str> = first.iter().map(String::as_str).collect();
-        assert_eq!(run_quickly(&world.serve().await, &first).await.exit, 0, "{first:?}");
+        assert_eq!(
+            run_quickly(&world.serve().await, &first).await.exit,
+            0,
+            "{first:?}"
+        );
         if command.first[0] == "backup" {
             // The record of this backup: a later command cannot rely on it.
             drop(std::mem::take(&mut world.lock().config_maps));
         }
     }
     let server = Server::start(move |request| {
-        let Some(permission) = Permission::of(request) else { return world.answer(request) };
+        let Some(permission) = Permission::of(request) else {
+            return world.answer(request);
+        };
         log.lock().unwrap().insert(permission.clone());
         if Some(&permission) == denied.as_ref() {
-            return Answer::error(403, format!("User \"someone\" cannot {}", permission.name()));
+            return Answer::error(
+                403,
+                format!("User \"someone\" cannot {}", permission.name()),
+            );
         }
         world.answer(request)
     })
     .await;
     let patient = [command.args, &["--pod-timeout=15s"]].concat();
-    let args = own(if command.args[0] == "__complete" { command.args } else { &patient });
+    let args = own(if command.args[0] == "__complete" {
+        command.args
+    } else {
+        &patient
+    });
     let args: &[&str] = &args.iter().map(String::as_str).collect::<Vec<_>>();
-    let exit =
-        if command.is_operation() { run_quickly(&server, args).await.exit } else { start(&server, args, false).end().await.exit };
+    let exit = if command.is_operation() {
+        run_quickly(&server, args).await.exit
+    } else {
+        start(&server, args, false).end().await.exit
+    };
     drop(server);
     let asked = asked.lock().unwrap().clone();
     (exit, asked)
@@ -325,13 +531,22 @@ async fn permissions_of(command: &Command, denied: Option<&Permission>) -> (u8, 
 /// from `page`, if its row has all of them, unless `EXHAUSTIVE=1`.
 async fn table(command: &Command, page: &str) -> BTreeMap<Permission, bool> {
     let (whole, asked) = permissions_of(command, None).await;
-    let row = page.lines().find_map(|line| line.strip_prefix(&format!("| `{}` |", command.name)));
-    let names = |text: &str, permission: &Permission| text.contains(&format!("`{}`", place(permission)));
-    let known =
-        row.filter(|row| command.is_operation() && !is_exhaustive() && asked.iter().all(|permission| names(row, permission)));
+    let row = page
+        .lines()
+        .find_map(|line| line.strip_prefix(&format!("| `{}` |", command.name)));
+    let names =
+        |text: &str, permission: &Permission| text.contains(&format!("`{}`", place(permission)));
+    let known = row.filter(|row| {
+        command.is_operation()
+            && !is_exhaustive()
+            && asked.iter().all(|permission| names(row, permission))
+    });
     if let Some(row) = known {
         let needed = row.split(" | ").next().unwrap_or_default();
-        return asked.into_iter().map(|permission| (permission.clone(), names(needed, &permission))).collect();
+        return asked
+            .into_iter()
+            .map(|permission| (permission.clone(), names(needed, &permission)))
+            .collect();
     }
     let without = stream::iter(asked).map(async |permission| {
         let (without, _) = permissions_of(command, Some(&permission)).await;
@@ -347,19 +562,51 @@ async fn the_page_has_the_measured_permissions() {
     let mut page = String::from(HEAD);
     let mut all = BTreeSet::new();
     // Two or three of them wait for second checks.
-    let mut tables = stream::iter(COMMANDS).map(async |command| (command, table(command, &before).await)).buffered(4);
+    let mut tables = stream::iter(COMMANDS)
+        .map(async |command| (command, table(command, &before).await))
+        .buffered(4);
     while let Some((command, permissions)) = tables.next().await {
-        let needs_nothing = NEEDS_NOTHING.iter().any(|name| command.name.starts_with(name));
-        assert_eq!(permissions.values().any(|needed| *needed), !needs_nothing, "{}: {permissions:?}", command.name);
-        let in_all = |permission: &Permission| permissions.contains_key(&Permission { namespaced: false, ..permission.clone() });
-        let named = |needed: bool| {
-            let own =
-                permissions.iter().filter(|(permission, is)| **is == needed && !(permission.namespaced && in_all(permission)));
-            let names: Vec<String> = own.map(|(permission, _)| format!("`{}`", place(permission))).collect();
-            if names.is_empty() { "–".to_owned() } else { names.join(", ") }
+        let needs_nothing = NEEDS_NOTHING
+            .iter()
+            .any(|name| command.name.starts_with(name));
+        assert_eq!(
+            permissions.values().any(|needed| *needed),
+            !needs_nothing,
+            "{}: {permissions:?}",
+            command.name
+        );
+        let in_all = |permission: &Permission| {
+            permissions.contains_key(&Permission {
+                namespaced: false,
+                ..permission.clone()
+            })
         };
-        writeln!(page, "| `{}` | {} | {} |", command.name, named(true), named(false)).unwrap();
-        all.extend(permissions.into_keys().filter(|permission| !NOT_GRANTED.contains(&permission.resource.as_str())));
+        let named = |needed: bool| {
+            let own = permissions.iter().filter(|(permission, is)| {
+                **is == needed && !(permission.namespaced && in_all(permission))
+            });
+            let names: Vec<String> = own
+                .map(|(permission, _)| format!("`{}`", place(permission)))
+                .collect();
+            if names.is_empty() {
+                "–".to_owned()
+            } else {
+                names.join(", ")
+            }
+        };
+        writeln!(
+            page,
+            "| `{}` | {} | {} |",
+            command.name,
+            named(true),
+            named(false)
+        )
+        .unwrap();
+        all.extend(
+            permissions
+                .into_keys()
+                .filter(|permission| !NOT_GRANTED.contains(&permission.resource.as_str())),
+        );
     }
     page.push_str(MIDDLE);
     page.push_str(&roles(&all));
@@ -367,7 +614,10 @@ async fn the_page_has_the_measured_permissions() {
         std::fs::write(&path, &page).unwrap();
         return;
     }
-    assert!(before == page, "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo test --test hermetic permissions");
+    assert!(
+        before == page,
+        "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo test --test hermetic permissions"
+    );
 }
 
 fn is_written_anew() -> bool {
@@ -376,21 +626,38 @@ fn is_written_anew() -> bool {
 
 fn place(permission: &Permission) -> String {
     let cluster_wide = !permission.namespaced && !has_no_namespace(permission);
-    format!("{}{}", permission.name(), if cluster_wide { " (all namespaces)" } else { "" })
+    format!(
+        "{}{}",
+        permission.name(),
+        if cluster_wide {
+            " (all namespaces)"
+        } else {
+            ""
+        }
+    )
 }
 
 /// Objects of the whole cluster: a Role cannot grant them.
 fn has_no_namespace(permission: &Permission) -> bool {
-    matches!(permission.resource.as_str(), "namespaces" | "nodes" | "persistentvolumes" | "storageclasses")
+    matches!(
+        permission.resource.as_str(),
+        "namespaces" | "nodes" | "persistentvolumes" | "storageclasses"
+    )
 }
 
 /// A Role for one namespace, one for commands that change something (safety.md), and a `ClusterRole` for what is in no
 /// namespace; each with its binding.
 fn roles(all: &BTreeSet<Permission>) -> String {
-    let is_change = |permission: &Permission| matches!(permission.verb, "create" | "delete" | "patch");
-    let outside: BTreeSet<&Permission> = all.iter().filter(|permission| has_no_namespace(permission)).collect();
-    let (changes, inside): (BTreeSet<&Permission>, BTreeSet<&Permission>) =
-        all.iter().filter(|permission| !has_no_namespace(permission)).partition(|permission| is_change(permission));
+    let is_change =
+        |permission: &Permission| matches!(permission.verb, "create" | "delete" | "patch");
+    let outside: BTreeSet<&Permission> = all
+        .iter()
+        .filter(|permission| has_no_namespace(permission))
+        .collect();
+    let (changes, inside): (BTreeSet<&Permission>, BTreeSet<&Permission>) = all
+        .iter()
+        .filter(|permission| !has_no_namespace(permission))
+        .partition(|permission| is_change(permission));
     let parts = [
         role("Role", "kubectl-mariadb-reader", &inside),
         binding("Role", "kubectl-mariadb-reader"),
@@ -418,18 +685,28 @@ subjects:
 fn role(kind: &str, name: &str, permissions: &BTreeSet<&Permission>) -> String {
     let mut by_resource: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
     for permission in permissions {
-        by_resource.entry((&permission.group, &permission.resource)).or_default().insert(permission.verb);
+        by_resource
+            .entry((&permission.group, &permission.resource))
+            .or_default()
+            .insert(permission.verb);
     }
-    for (_, verbs) in by_resource.iter_mut().filter(|((_, resource), _)| *resource == "pods/exec") {
+    for (_, verbs) in by_resource
+        .iter_mut()
+        .filter(|((_, resource), _)| *resource == "pods/exec")
+    {
         // From Kubernetes 1.35 on a websocket exec needs `create` beside `get`.
         verbs.insert("create");
     }
     // Resources with the same verbs are one rule.
     let mut rules: BTreeMap<(&str, Vec<&str>), Vec<&str>> = BTreeMap::new();
     for ((group, resource), verbs) in by_resource {
-        rules.entry((group, verbs.into_iter().collect())).or_default().push(resource);
+        rules
+            .entry((group, verbs.into_iter().collect()))
+            .or_default()
+            .push(resource);
     }
-    let mut text = format!("apiVersion: {RBAC}/v1\nkind: {kind}\nmetadata:\n  name: {name}\nrules:\n");
+    let mut text =
+        format!("apiVersion: {RBAC}/v1\nkind: {kind}\nmetadata:\n  name: {name}\nrules:\n");
     for ((group, verbs), resources) in rules {
         writeln!(text, "  - apiGroups: [{group:?}]").unwrap();
         writeln!(text, "    resources: [{}]", resources.join(", ")).unwrap();

@@ -22,7 +22,10 @@ async fn asked(keys: &str) -> (u32, Terminal, usize) {
             terminal.wait("users");
             terminal.keys("\x1b[B\r");
             terminal.wait("Create these helper pods?");
-            terminal.until("the cursor is hidden while it waits for a key", vt100::Screen::hide_cursor);
+            terminal.until(
+                "the cursor is hidden while it waits for a key",
+                vt100::Screen::hide_cursor,
+            );
             terminal.keys(&keys);
             (terminal.exit(), terminal)
         }
@@ -38,13 +41,21 @@ async fn one_of_several_clusters_is_chosen_and_a_no_creates_nothing() {
     let (exit, terminal, created) = asked("n\r").await;
     let shown = terminal.screen().contents();
     assert_eq!((exit, created), (7, 0), "{shown}");
-    assert!(shown.contains("users-0") && !terminal.screen().hide_cursor(), "{shown}");
+    assert!(
+        shown.contains("users-0") && !terminal.screen().hide_cursor(),
+        "{shown}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ctrl_c_at_a_question_ends_the_command_and_gives_the_terminal_back() {
     let (exit, terminal, created) = asked("\x03").await;
-    assert_eq!((exit, created), (130, 0), "{}", terminal.screen().contents());
+    assert_eq!(
+        (exit, created),
+        (130, 0),
+        "{}",
+        terminal.screen().contents()
+    );
     assert!(!terminal.screen().hide_cursor());
 }
 
@@ -52,15 +63,30 @@ async fn ctrl_c_at_a_question_ends_the_command_and_gives_the_terminal_back() {
 async fn a_loss_is_confirmed_by_typing_the_name() {
     for (keys, expected) in [("y\r", 7), ("\x03", 130), ("db\r", 0)] {
         let world = World::with([Cluster::replication("shop", "db", 3).controlled(true)]);
-        [0, 2].into_iter().for_each(|ordinal| world.lock().cluster("db").crash_loop(ordinal));
+        [0, 2]
+            .into_iter()
+            .for_each(|ordinal| world.lock().cluster("db").crash_loop(ordinal));
         let server = world.serve().await;
-        let mut terminal = Terminal::open(&server, &["failover", "db", "--accept-data-loss=db-2:unread", "-n", "shop"]);
+        let mut terminal = Terminal::open(
+            &server,
+            &[
+                "failover",
+                "db",
+                "--accept-data-loss=db-2:unread",
+                "-n",
+                "shop",
+            ],
+        );
         let answer = move || {
             terminal.wait("Type db to confirm");
             terminal.keys(keys);
             (terminal.exit(), terminal.screen().contents())
         };
         let (exit, shown) = tokio::task::spawn_blocking(answer).await.unwrap();
-        assert_eq!((exit, world.lock().orders > 0), (expected, expected == 0), "{shown}");
+        assert_eq!(
+            (exit, world.lock().orders > 0),
+            (expected, expected == 0),
+            "{shown}"
+        );
     }
 }

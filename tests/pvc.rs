@@ -40,7 +40,11 @@ async fn shown(world: &Shared, args: &[&str]) -> String {
 async fn document(world: &Shared, args: &[&str]) -> (u8, Value) {
     let server = world.serve().await;
     let run = run_quickly(&server, &[args, &["-o", "json"]].concat()).await;
-    (run.exit, serde_json::from_str(&run.stdout).unwrap_or_else(|why| panic!("{why}: {}{}", run.stdout, run.stderr)))
+    (
+        run.exit,
+        serde_json::from_str(&run.stdout)
+            .unwrap_or_else(|why| panic!("{why}: {}{}", run.stdout, run.stderr)),
+    )
 }
 
 /// The names of the deleted PVCs.
@@ -50,11 +54,28 @@ fn deleted(world: &Shared) -> Vec<String> {
 
 fn assert_nothing_is_left(world: &Shared) {
     assert_eq!(world.lock().helpers.alive(), Vec::<&str>::new());
-    assert!(world.lock().config_maps.kept("kubectl-mariadb.db", "current").is_null(), "a lock is left");
+    assert!(
+        world
+            .lock()
+            .config_maps
+            .kept("kubectl-mariadb.db", "current")
+            .is_null(),
+        "a lock is left"
+    );
 }
 
 /// The name and the result of each volume of a document.
 fn results(document: &Value) -> Vec<(&str, &str)> {
-    let volumes = document["volumes"].as_array().unwrap_or_else(|| panic!("{document:#}"));
-    volumes.iter().map(|volume| (volume["name"].as_str().unwrap(), volume["result"].as_str().unwrap())).collect()
+    let volumes = document["volumes"]
+        .as_array()
+        .unwrap_or_else(|| panic!("{document:#}"));
+    volumes
+        .iter()
+        .map(|volume| {
+            (
+                volume["name"].as_str().unwrap(),
+                volume["result"].as_str().unwrap(),
+            )
+        })
+        .collect()
 }

@@ -9,8 +9,7 @@ use crate::support::world::{Cluster, World};
 const STATUS: &[&str] = &["status", "db", "-n", "shop"];
 const UNKNOWN_VARIABLE: &str = "2026-12-18  6:23:13 0 [ERROR] mariadbd: unknown variable 'max_tmp_space_usage=10G'\n\
     2026-12-18  6:23:13 0 [ERROR] Aborting\n";
-const NO_STATE: &str =
-    "2026-12-18  6:24:21 0 [ERROR] WSREP: gcs_group_handle_join_msg():1225: Will never receive state. Need to abort.\n";
+const NO_STATE: &str = "2026-12-18  6:24:21 0 [ERROR] WSREP: gcs_group_handle_join_msg():1225: Will never receive state. Need to abort.\n";
 const REFUSES: &str = "WSREP_SST: [INFO] Evaluating /usr//bin/mariadb-backup --backup --user='sst' --stream=mbstream\n\
     2026-12-18  6:24:21 24 [Warning] Access denied for user 'sst'@'localhost' (using password: YES)\n\
     WSREP_SST: [ERROR] mariadb-backup finished with error: 1. Check syslog for details (20261218 06:24:21.517)\n";
@@ -23,7 +22,11 @@ fn crashing(mut cluster: Cluster, ordinal: u32, log: &'static str) -> Cluster {
 
 #[tokio::test]
 async fn a_server_that_does_not_start_has_its_reason() {
-    let world = World::with([crashing(Cluster::replication("shop", "db", 1), 0, UNKNOWN_VARIABLE)]);
+    let world = World::with([crashing(
+        Cluster::replication("shop", "db", 1),
+        0,
+        UNKNOWN_VARIABLE,
+    )]);
     let server = world.serve().await;
     insta::assert_snapshot!("known", run(&server, STATUS).await.text(&server));
     world.lock().cluster("db").member(0).log =
@@ -39,17 +42,30 @@ async fn what_the_donor_refuses_is_in_its_own_log() {
     cluster.member(0).log = REFUSES;
     let server = World::with([cluster]).serve().await;
     insta::assert_snapshot!("donor", run(&server, STATUS).await.text(&server));
-    let json = run(&server, &[STATUS, &["-o", "json"]].concat()).await.stdout;
+    let json = run(&server, &[STATUS, &["-o", "json"]].concat())
+        .await
+        .stdout;
     let document: Value = serde_json::from_str(&json).unwrap();
-    let finding = document["findings"].as_array().unwrap().iter().find(|finding| finding["code"] == "MDB111").unwrap();
+    let finding = document["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|finding| finding["code"] == "MDB111")
+        .unwrap();
     assert_eq!(finding["reason"]["code"], "MDB181");
 }
 
 #[tokio::test]
 async fn no_log_is_read_where_all_is_well() {
-    let server = World::with([Cluster::galera("shop", "db", 3)]).serve().await;
+    let server = World::with([Cluster::galera("shop", "db", 3)])
+        .serve()
+        .await;
     run(&server, STATUS).await;
-    assert!(!server.log().text().contains("/log"), "{}", server.log().text());
+    assert!(
+        !server.log().text().contains("/log"),
+        "{}",
+        server.log().text()
+    );
 }
 
 /// A `MariaDB` object whose first Job fails: there is no StatefulSet yet, and the operator only reports that it initialises.
@@ -60,8 +76,7 @@ async fn a_failing_job_of_the_operator_says_why_there_is_no_set() {
         "spec": { "replicas": 3, "galera": { "enabled": true } },
         "status": { "conditions": [{ "type": "Ready", "status": "False", "reason": "Initializing", "message": "Initializing" }] },
     });
-    let end =
-        json!({ "exitCode": 1, "reason": "Error", "startedAt": "2026-01-02T04:00:00Z", "finishedAt": "2026-01-02T04:00:01Z" });
+    let end = json!({ "exitCode": 1, "reason": "Error", "startedAt": "2026-01-02T04:00:00Z", "finishedAt": "2026-01-02T04:00:01Z" });
     let pod = json!({
         "metadata": { "name": "db-init-x7k2p", "namespace": "shop", "uid": "uid-pod", "creationTimestamp": "2026-01-02T04:00:00Z" },
         "spec": { "nodeName": "n1", "containers": [{ "name": "mariadb" }] },

@@ -14,9 +14,13 @@ use crate::support::log::ROUND;
 use crate::support::{Answer, Server};
 
 /// Requests the StatefulSet `db` from a server with this response.
-async fn asked(answer: impl Fn() -> Answer + Send + Sync + 'static) -> (kubectl_mariadb::failure::Failure, usize) {
+async fn asked(
+    answer: impl Fn() -> Answer + Send + Sync + 'static,
+) -> (kubectl_mariadb::failure::Failure, usize) {
     let server = Server::start(move |_| answer()).await;
-    let api = server.api_with(|flags| flags.request_timeout = Some(Duration::from_millis(300))).await;
+    let api = server
+        .api_with(|flags| flags.request_timeout = Some(Duration::from_millis(300)))
+        .await;
     let failure = get_stateful_set(&api, "shop", "db").await.unwrap_err();
     (failure, server.log().len())
 }
@@ -32,10 +36,18 @@ async fn every_error_status_is_one_request_with_the_servers_words() {
         (500, Kind::Unreachable, Exit::Unobserved),
         (503, Kind::Unreachable, Exit::Unobserved),
     ] {
-        let (failure, requests) = asked(move || Answer::error(code, "the server's own words")).await;
-        assert_eq!((failure.kind, failure.exit(), requests), (kind, exit, 1), "{code}: {failure}");
+        let (failure, requests) =
+            asked(move || Answer::error(code, "the server's own words")).await;
+        assert_eq!(
+            (failure.kind, failure.exit(), requests),
+            (kind, exit, 1),
+            "{code}: {failure}"
+        );
         if code != 404 {
-            assert!(failure.message.contains("the server's own words"), "{failure}");
+            assert!(
+                failure.message.contains("the server's own words"),
+                "{failure}"
+            );
         }
         assert!(!failure.message.contains("Status {"), "{failure}");
     }
@@ -45,9 +57,15 @@ async fn every_error_status_is_one_request_with_the_servers_words() {
 async fn a_missing_permission_is_named() {
     let (failure, _) = asked(|| Answer::error(403, "statefulsets.apps \"db\" is forbidden")).await;
     assert_eq!(failure.message, "statefulsets.apps \"db\" is forbidden");
-    assert_eq!(failure.hint.as_deref(), Some("you need the permission to get statefulsets.apps in namespace shop"));
+    assert_eq!(
+        failure.hint.as_deref(),
+        Some("you need the permission to get statefulsets.apps in namespace shop")
+    );
     let server = Server::start(|_| Answer::error(403, "no")).await;
-    assert_eq!(list_nodes(&server.api().await).await, Fact::Unknown(Why::Forbidden("list nodes".into())));
+    assert_eq!(
+        list_nodes(&server.api().await).await,
+        Fact::Unknown(Why::Forbidden("list nodes".into()))
+    );
 }
 
 #[tokio::test]
@@ -55,7 +73,12 @@ async fn a_server_that_never_responds_costs_the_request_timeout() {
     let started = Instant::now();
     let (failure, requests) = asked(|| Answer::Hang).await;
     assert_eq!((failure.kind, requests), (Kind::Unreachable, 1));
-    assert!(failure.message.ends_with("did not respond within 0.3s (get statefulsets.apps in namespace shop)"), "{failure}");
+    assert!(
+        failure
+            .message
+            .ends_with("did not respond within 0.3s (get statefulsets.apps in namespace shop)"),
+        "{failure}"
+    );
     assert!(started.elapsed() < Duration::from_secs(2));
 }
 
@@ -66,7 +89,10 @@ async fn broken_and_foreign_responses_are_reported() {
     assert!(failure.message.contains("broke"), "{failure}");
     let (failure, _) = asked(|| Answer::Page(502, "<html>bad gateway</html>")).await;
     assert_eq!(failure.kind, Kind::Unreachable);
-    assert!(failure.message.ends_with("<html>bad gateway</html>"), "{failure}");
+    assert!(
+        failure.message.ends_with("<html>bad gateway</html>"),
+        "{failure}"
+    );
     let (failure, _) = asked(|| Answer::Page(200, "<html>a login page</html>")).await;
     assert!(failure.message.contains("cannot be parsed"), "{failure}");
 }
@@ -74,10 +100,15 @@ async fn broken_and_foreign_responses_are_reported() {
 #[tokio::test]
 async fn a_refused_connection_is_reported_at_once() {
     let server = Server::start(|_| Answer::Hang).await;
-    let api = server.api_with(|flags| flags.server = Some("http://127.0.0.1:1".into())).await;
+    let api = server
+        .api_with(|flags| flags.server = Some("http://127.0.0.1:1".into()))
+        .await;
     let failure = get_stateful_set(&api, "shop", "db").await.unwrap_err();
     assert_eq!(failure.kind, Kind::Unreachable);
-    assert_eq!(failure.message, "no connection to the API server http://127.0.0.1:1: Connection refused (os error 111)");
+    assert_eq!(
+        failure.message,
+        "no connection to the API server http://127.0.0.1:1: Connection refused (os error 111)"
+    );
 }
 
 /// The sequence of `status`: two GETs, then an exec for each of three pods.
@@ -91,21 +122,52 @@ async fn execs_use_the_connections_of_the_requests_before_them() {
         })
         .await;
     let api = server.api().await;
-    let pods = Pods::Ordinals { set: "db", ordinals: 0..9 };
-    let (nodes, pods) = tokio::join!(list_nodes(&api), list_pods(&api, Scope::Namespace("shop"), &pods));
+    let pods = Pods::Ordinals {
+        set: "db",
+        ordinals: 0..9,
+    };
+    let (nodes, pods) = tokio::join!(
+        list_nodes(&api),
+        list_pods(&api, Scope::Namespace("shop"), &pods)
+    );
     assert!(nodes.known().is_ok() && pods.is_ok());
     assert_eq!(server.connections(), 2);
     let execs = (0..3).map(|ordinal| {
         let api = api.clone();
         async move {
-            let pod = PodRef { namespace: "shop".into(), name: format!("db-{ordinal}"), container: "mariadb".into() };
+            let pod = PodRef {
+                namespace: "shop".into(),
+                name: format!("db-{ordinal}"),
+                container: "mariadb".into(),
+            };
             exec(&api, &pod, &["true"], b"", Duration::from_secs(5), 1000).await
         }
     });
     for end in join_all(execs).await {
-        assert_eq!(end, ExecEnd::Exited { code: 0, stdout: vec![], stderr: vec![] });
+        assert_eq!(
+            end,
+            ExecEnd::Exited {
+                code: 0,
+                stdout: vec![],
+                stderr: vec![]
+            }
+        );
     }
     // Two are taken over from the first round; a race may open one more.
-    assert!((3..=4).contains(&server.connections()), "{}", server.connections());
-    assert_eq!(server.log().rounds().iter().map(Vec::len).collect::<Vec<_>>(), [2, 3], "{}", server.log().text());
+    assert!(
+        (3..=4).contains(&server.connections()),
+        "{}",
+        server.connections()
+    );
+    assert_eq!(
+        server
+            .log()
+            .rounds()
+            .iter()
+            .map(Vec::len)
+            .collect::<Vec<_>>(),
+        [2, 3],
+        "{}",
+        server.log().text()
+    );
 }

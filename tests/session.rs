@@ -11,15 +11,34 @@ use crate::support::{Answer, Exec, Protocol, Server};
 const LIMIT: Duration = Duration::from_secs(5);
 
 fn pod() -> PodRef {
-    PodRef { namespace: "shop".into(), name: "db-0".into(), container: "mariadb".into() }
+    PodRef {
+        namespace: "shop".into(),
+        name: "db-0".into(),
+        container: "mariadb".into(),
+    }
 }
 
-async fn serving<F>(protocol: Protocol, container: impl Fn(Exec) -> F + Clone + Send + Sync + 'static) -> (Server, ExecSession)
+async fn serving<F>(
+    protocol: Protocol,
+    container: impl Fn(Exec) -> F + Clone + Send + Sync + 'static,
+) -> (Server, ExecSession)
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    let server = Server::builder().protocol(protocol).start(move |_| Answer::exec(container.clone())).await;
-    let session = ExecSession::open(&server.api().await, &pod(), &["sh"], b"script\n--go\n", "--end", LIMIT).await.unwrap();
+    let server = Server::builder()
+        .protocol(protocol)
+        .start(move |_| Answer::exec(container.clone()))
+        .await;
+    let session = ExecSession::open(
+        &server.api().await,
+        &pod(),
+        &["sh"],
+        b"script\n--go\n",
+        "--end",
+        LIMIT,
+    )
+    .await
+    .unwrap();
     (server, session)
 }
 
@@ -34,10 +53,13 @@ async fn a_newline_in_a_sample_out() {
         let (_server, mut session) = serving(protocol, |mut exec| async move {
             loaded(&mut exec).await;
             for number in 0.. {
-                let Some(line) = exec.line().await else { return };
+                let Some(line) = exec.line().await else {
+                    return;
+                };
                 assert_eq!(line, "");
                 // In pieces that do not respect lines.
-                exec.stdout(format!("sample {number}\nan --end inside\n--e")).await;
+                exec.stdout(format!("sample {number}\nan --end inside\n--e"))
+                    .await;
                 exec.stderr("a warning\n").await;
                 exec.stdout("nd\n").await;
             }
@@ -45,7 +67,11 @@ async fn a_newline_in_a_sample_out() {
         .await;
         for number in 0..3 {
             let sample = String::from_utf8(session.sample(LIMIT).await.unwrap()).unwrap();
-            assert_eq!(sample, format!("sample {number}\nan --end inside\n"), "{protocol:?}");
+            assert_eq!(
+                sample,
+                format!("sample {number}\nan --end inside\n"),
+                "{protocol:?}"
+            );
             assert_eq!(session.take_stderr(), b"a warning\n");
         }
     }
@@ -81,14 +107,24 @@ async fn a_late_sample_is_never_taken_for_the_next() {
     assert_eq!(session.sample(limit).await, Err(Why::TimedOut(limit)));
     assert!(started.elapsed() < Duration::from_millis(280));
     tokio::time::sleep(Duration::from_millis(400)).await;
-    assert_eq!(session.sample(LIMIT).await, Err(Why::Failed("the session has ended".into())));
+    assert_eq!(
+        session.sample(LIMIT).await,
+        Err(Why::Failed("the session has ended".into()))
+    );
 }
 
 #[tokio::test]
 async fn a_sample_given_up_half_way_ends_the_session() {
     let (_server, mut session) = serving(Protocol::V5, Exec::silence).await;
-    assert!(tokio::time::timeout(Duration::from_millis(50), session.sample(LIMIT)).await.is_err());
-    assert_eq!(session.sample(LIMIT).await, Err(Why::Failed("the session has ended".into())));
+    assert!(
+        tokio::time::timeout(Duration::from_millis(50), session.sample(LIMIT))
+            .await
+            .is_err()
+    );
+    assert_eq!(
+        session.sample(LIMIT).await,
+        Err(Why::Failed("the session has ended".into()))
+    );
 }
 
 #[tokio::test]
@@ -100,7 +136,10 @@ async fn an_end_says_how() {
     })
     .await;
     let expected = "the command ended with exit code 127: sh: mariadb: not found";
-    assert_eq!(session.sample(LIMIT).await, Err(Why::Failed(expected.into())));
+    assert_eq!(
+        session.sample(LIMIT).await,
+        Err(Why::Failed(expected.into()))
+    );
     let (_server, mut session) = serving(Protocol::V5, |mut exec| async move {
         loaded(&mut exec).await;
         exec.line().await;
@@ -108,7 +147,10 @@ async fn an_end_says_how() {
         exec.close().await;
     })
     .await;
-    assert_eq!(session.sample(LIMIT).await, Err(Why::Failed("the connection was closed".into())));
+    assert_eq!(
+        session.sample(LIMIT).await,
+        Err(Why::Failed("the connection was closed".into()))
+    );
 }
 
 #[tokio::test]
@@ -120,7 +162,12 @@ async fn a_command_that_cannot_stop_writing_is_cut_off() {
         }
     })
     .await;
-    assert_eq!(session.sample(LIMIT).await, Err(Why::Failed("it wrote more than 8388608 bytes and was stopped".into())));
+    assert_eq!(
+        session.sample(LIMIT).await,
+        Err(Why::Failed(
+            "it wrote more than 8388608 bytes and was stopped".into()
+        ))
+    );
 }
 
 #[tokio::test]
@@ -136,12 +183,18 @@ async fn dropping_it_ends_the_connection() {
     })
     .await;
     drop(session);
-    tokio::time::timeout(LIMIT, receiver).await.unwrap().unwrap();
+    tokio::time::timeout(LIMIT, receiver)
+        .await
+        .unwrap()
+        .unwrap();
 }
 
 #[tokio::test]
 async fn a_refused_exec_opens_no_session() {
     let server = Server::start(|_| Answer::error(403, "forbidden")).await;
     let opened = ExecSession::open(&server.api().await, &pod(), &["sh"], b"", "--end", LIMIT).await;
-    assert_eq!(opened.err(), Some(Why::Forbidden("get pods/exec in namespace shop".into())));
+    assert_eq!(
+        opened.err(),
+        Some(Why::Forbidden("get pods/exec in namespace shop".into()))
+    );
 }

@@ -20,7 +20,11 @@ use crate::support::world::{Cluster, ExecState, Node, Pod, Shared, World};
 const EVERY: Duration = Duration::from_millis(100);
 
 fn depth() -> Depth {
-    Depth { exec: true, pod_timeout: Duration::from_millis(600), clock: Clock::Fixed(Timestamp::UNIX_EPOCH) }
+    Depth {
+        exec: true,
+        pod_timeout: Duration::from_millis(600),
+        clock: Clock::Fixed(Timestamp::UNIX_EPOCH),
+    }
 }
 
 fn galera() -> Shared {
@@ -55,7 +59,14 @@ fn only(view: &View) -> &Snapshot {
 }
 
 fn committed(seen: &Snapshot, ordinal: u32) -> Option<u64> {
-    seen.members[&Ordinal(ordinal)].server.known().ok()?.galera.as_ref()?.status.last_committed
+    seen.members[&Ordinal(ordinal)]
+        .server
+        .known()
+        .ok()?
+        .galera
+        .as_ref()?
+        .status
+        .last_committed
 }
 
 fn why(seen: &Snapshot, ordinal: u32) -> Option<&Why> {
@@ -63,7 +74,12 @@ fn why(seen: &Snapshot, ordinal: u32) -> Option<&Why> {
 }
 
 fn lists(server: &Server) -> usize {
-    server.log().text().lines().filter(|line| line.contains("limit=500")).count()
+    server
+        .log()
+        .text()
+        .lines()
+        .filter(|line| line.contains("limit=500"))
+        .count()
 }
 
 #[tokio::test]
@@ -71,8 +87,13 @@ async fn the_first_view_is_what_one_check_reads() {
     let server = galera().serve().await;
     let mut watching = watch(&server, EVERY).await;
     let first = watching.next().await;
-    let target = Target { namespace: "shop".into(), name: "db".into() };
-    let looked = observe::cluster(&server.api().await, &target, depth()).await.unwrap();
+    let target = Target {
+        namespace: "shop".into(),
+        name: "db".into(),
+    };
+    let looked = observe::cluster(&server.api().await, &target, depth())
+        .await
+        .unwrap();
     assert_eq!(*only(&first), looked);
     assert_eq!(first.lost, None);
 }
@@ -85,19 +106,43 @@ async fn every_kind_of_change_is_a_new_view() {
     watching.next().await;
     let before = lists(&server);
     world.lock().cluster("db").as_galera().write(0, 5);
-    until(&mut watching, "what a server says", |view| committed(only(view), 0) == Some(15)).await;
+    until(&mut watching, "what a server says", |view| {
+        committed(only(view), 0) == Some(15)
+    })
+    .await;
     world.lock().cluster("db").member(2).pod = Pod::Running { ready: false };
-    until(&mut watching, "a pod", |view| !only(view).members[&Ordinal(2)].pod.as_ref().unwrap().ready).await;
+    until(&mut watching, "a pod", |view| {
+        !only(view).members[&Ordinal(2)].pod.as_ref().unwrap().ready
+    })
+    .await;
     world.lock().cluster("db").partition = 2;
-    until(&mut watching, "the set", |view| format!("{:?}", only(view).objects.stateful_set.update_strategy).contains('2')).await;
+    until(&mut watching, "the set", |view| {
+        format!("{:?}", only(view).objects.stateful_set.update_strategy).contains('2')
+    })
+    .await;
     world.lock().cluster("db").member(1).claim_deleted = true;
-    let deleted = |view: &View| only(view).objects.claims.known().unwrap().iter().any(|claim| claim.deletion.is_some());
+    let deleted = |view: &View| {
+        only(view)
+            .objects
+            .claims
+            .known()
+            .unwrap()
+            .iter()
+            .any(|claim| claim.deletion.is_some())
+    };
     until(&mut watching, "a claim", deleted).await;
     world.lock().nodes.insert("n2".into(), Node::Unresponsive);
     let silent = |view: &View| format!("{:?}", only(view).objects.nodes).contains("Unresponsive");
     until(&mut watching, "a node", silent).await;
-    world.lock().cluster("db").warnings.push(("Pod/db-1".into(), "BackOff", "restarting"));
-    until(&mut watching, "an event", |view| only(view).objects.events.known().unwrap().len() == 1).await;
+    world
+        .lock()
+        .cluster("db")
+        .warnings
+        .push(("Pod/db-1".into(), "BackOff", "restarting"));
+    until(&mut watching, "an event", |view| {
+        only(view).objects.events.known().unwrap().len() == 1
+    })
+    .await;
     world.lock().cluster("db").scale(2);
     let scaled = |view: &View| only(view).members.len() == 2 && committed(only(view), 0).is_some();
     until(&mut watching, "a pod less", scaled).await;
@@ -118,11 +163,16 @@ async fn an_idle_minute_asks_nothing_but_samples() {
         // A little more than a second: timers have whole milliseconds.
         tokio::time::advance(Duration::from_millis(1005)).await;
         // Time stands still while real messages travel.
-        tokio::task::spawn_blocking(|| std::thread::sleep(Duration::from_millis(10))).await.unwrap();
+        tokio::task::spawn_blocking(|| std::thread::sleep(Duration::from_millis(10)))
+            .await
+            .unwrap();
     }
     let sampled = world.samples() - samples;
     assert_eq!(server.log().len(), requests, "{}", server.log().text());
-    assert!((150..=186).contains(&sampled), "{sampled} samples of 3 pods in 60 s");
+    assert!(
+        (150..=186).contains(&sampled),
+        "{sampled} samples of 3 pods in 60 s"
+    );
 }
 
 #[tokio::test]
@@ -138,7 +188,10 @@ async fn a_version_that_was_forgotten_is_listed_anew() {
         world.expiries += 1;
         world.cluster("db").member(2).pod = Pod::Running { ready: false };
     }
-    until(&mut watching, "the pod", |view| !only(view).members[&Ordinal(2)].pod.as_ref().unwrap().ready).await;
+    until(&mut watching, "the pod", |view| {
+        !only(view).members[&Ordinal(2)].pod.as_ref().unwrap().ready
+    })
+    .await;
     assert!(lists(&server) > before);
 }
 
@@ -173,14 +226,25 @@ async fn what_was_seen_last_stays_while_the_api_server_is_away() {
         world.cuts += 1;
     }
     let lost = until(&mut watching, "lost", |view| view.lost.is_some()).await;
-    assert!(lost.lost.as_ref().unwrap().why.contains("the API server restarts"), "{:?}", lost.lost);
+    assert!(
+        lost.lost
+            .as_ref()
+            .unwrap()
+            .why
+            .contains("the API server restarts"),
+        "{:?}",
+        lost.lost
+    );
     assert_eq!(only(&lost).members, only(&first).members);
     {
         let mut world = world.lock();
         world.down = None;
         world.cluster("db").as_galera().write(0, 5);
     }
-    let back = until(&mut watching, "back", |view| view.lost.is_none() && committed(only(view), 0) == Some(15)).await;
+    let back = until(&mut watching, "back", |view| {
+        view.lost.is_none() && committed(only(view), 0) == Some(15)
+    })
+    .await;
     assert!((0..3).all(|ordinal| why(only(&back), ordinal).is_none()));
 }
 
@@ -192,78 +256,158 @@ async fn a_pod_that_stops_responding_is_unknown_after_its_time_and_comes_back() 
     watching.next().await;
     world.lock().cluster("db").member(1).exec = ExecState::Hangs;
     let limit = depth().pod_timeout;
-    let silent = until(&mut watching, "silent", |view| why(only(view), 1) == Some(&Why::TimedOut(limit))).await;
+    let silent = until(&mut watching, "silent", |view| {
+        why(only(view), 1) == Some(&Why::TimedOut(limit))
+    })
+    .await;
     assert!(why(only(&silent), 0).is_none());
     world.lock().cluster("db").as_galera().write(0, 5);
-    until(&mut watching, "the others", |view| committed(only(view), 0) == Some(15) && why(only(view), 1).is_some()).await;
+    until(&mut watching, "the others", |view| {
+        committed(only(view), 0) == Some(15) && why(only(view), 1).is_some()
+    })
+    .await;
     world.lock().cluster("db").member(1).exec = ExecState::Answers;
-    until(&mut watching, "the pod again", |view| committed(only(view), 1) == Some(15)).await;
+    until(&mut watching, "the pod again", |view| {
+        committed(only(view), 1) == Some(15)
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn missing_permissions_leave_the_rest() {
     let world = galera();
-    world.lock().denied.extend(["list events", "watch services", "get pods/exec"]);
+    world
+        .lock()
+        .denied
+        .extend(["list events", "watch services", "get pods/exec"]);
     let server = world.serve().await;
     let mut watching = watch(&server, EVERY).await;
     // On a busy machine a check may come before the response of a pod.
     let answered = |view: &View| why(only(view), 0) != Some(&Why::NotAsked);
     let view = until(&mut watching, "an answer of db-0", answered).await;
     let seen = only(&view);
-    assert_eq!(seen.objects.events, Fact::Unknown(Why::Forbidden("list events in namespace shop".into())));
+    assert_eq!(
+        seen.objects.events,
+        Fact::Unknown(Why::Forbidden("list events in namespace shop".into()))
+    );
     assert_eq!(seen.objects.services.known().unwrap().len(), 2);
-    assert_eq!(why(seen, 0), Some(&Why::Forbidden("get pods/exec in namespace shop".into())));
+    assert_eq!(
+        why(seen, 0),
+        Some(&Why::Forbidden("get pods/exec in namespace shop".into()))
+    );
 }
 
 #[tokio::test]
 async fn without_a_required_permission_nothing_is_claimed() {
-    let (watch, wait) = (&["status", "db", "-w"][..], &["wait", "db", "--for=healthy"][..]);
+    let (watch, wait) = (
+        &["status", "db", "-w"][..],
+        &["wait", "db", "--for=healthy"][..],
+    );
     // The screen works without the status of the servers; `wait` requires it.
-    for (right, commands) in
-        [("list pods", &[watch, wait][..]), ("list statefulsets", &[watch, wait]), ("get pods/exec", &[wait])]
-    {
+    for (right, commands) in [
+        ("list pods", &[watch, wait][..]),
+        ("list statefulsets", &[watch, wait]),
+        ("get pods/exec", &[wait]),
+    ] {
         let world = galera();
         world.lock().denied.extend([right]);
         let server = world.serve().await;
         for args in commands {
             let run = start(&server, args, false).end().await;
-            assert_eq!((run.exit, run.stdout.as_str()), (8, ""), "{args:?} without {right}");
-            assert!(run.stderr.contains(&format!("error: you may not {}", right.split(' ').next().unwrap())), "{}", run.stderr);
+            assert_eq!(
+                (run.exit, run.stdout.as_str()),
+                (8, ""),
+                "{args:?} without {right}"
+            );
+            assert!(
+                run.stderr.contains(&format!(
+                    "error: you may not {}",
+                    right.split(' ').next().unwrap()
+                )),
+                "{}",
+                run.stderr
+            );
         }
     }
 }
 
 #[tokio::test]
 async fn a_fleet_grows_and_shrinks() {
-    let world = World::with([Cluster::galera("shop", "db", 3), Cluster::replication("bank", "ledger", 2)]);
+    let world = World::with([
+        Cluster::galera("shop", "db", 3),
+        Cluster::replication("bank", "ledger", 2),
+    ]);
     let server = world.serve().await;
     let api = server.api().await;
-    let mut watching = Watching::start(&api, &Watched::Many { namespace: None, labels: None }, depth(), EVERY);
-    let names = |view: &View| view.clusters.iter().map(|seen| seen.target.to_string()).collect::<Vec<_>>();
+    let mut watching = Watching::start(
+        &api,
+        &Watched::Many {
+            namespace: None,
+            labels: None,
+        },
+        depth(),
+        EVERY,
+    );
+    let names = |view: &View| {
+        view.clusters
+            .iter()
+            .map(|seen| seen.target.to_string())
+            .collect::<Vec<_>>()
+    };
     assert_eq!(names(&watching.next().await), ["bank/ledger", "shop/db"]);
-    world.lock().clusters.push(Cluster::replication("shop", "cache", 1));
+    world
+        .lock()
+        .clusters
+        .push(Cluster::replication("shop", "cache", 1));
     let grown = |view: &View| {
         view.clusters.len() == 3
-            && view.clusters.iter().all(|seen| seen.members.values().all(|member| member.server.known().is_ok()))
+            && view.clusters.iter().all(|seen| {
+                seen.members
+                    .values()
+                    .all(|member| member.server.known().is_ok())
+            })
     };
     until(&mut watching, "one more", grown).await;
-    world.lock().clusters.retain(|cluster| cluster.name == "ledger");
+    world
+        .lock()
+        .clusters
+        .retain(|cluster| cluster.name == "ledger");
     until(&mut watching, "two less", |view| view.clusters.len() == 1).await;
 }
 
 #[tokio::test]
 async fn more_pods_than_sessions_are_sampled_in_turns() {
-    let world = World::with((0..12).map(|number| Cluster::galera("shop", &format!("db{number:02}"), 3)));
+    let world =
+        World::with((0..12).map(|number| Cluster::galera("shop", &format!("db{number:02}"), 3)));
     let server = world.serve().await;
     let api = server.api().await;
-    let watched = Watched::Many { namespace: Some("shop".into()), labels: None };
-    let mut watching = Watching::start(&api, &watched, Depth { pod_timeout: Duration::from_secs(10), ..depth() }, EVERY);
+    let watched = Watched::Many {
+        namespace: Some("shop".into()),
+        labels: None,
+    };
+    let mut watching = Watching::start(
+        &api,
+        &watched,
+        Depth {
+            pod_timeout: Duration::from_secs(10),
+            ..depth()
+        },
+        EVERY,
+    );
     let began = std::time::Instant::now();
     let first = watching.next().await;
-    assert!(first.clusters.iter().all(|seen| seen.members.values().all(|member| member.server.known().is_ok())));
+    assert!(first.clusters.iter().all(|seen| {
+        seen.members
+            .values()
+            .all(|member| member.server.known().is_ok())
+    }));
     // Ten checks a second: on a busy machine the first pods have their next turn before the last one has responded.
     let turns = 1 + usize::try_from(began.elapsed().as_millis() / 3600).unwrap();
-    assert!((36..=36 * turns + 1).contains(&world.samples()), "{} in {turns} turns", world.samples());
+    assert!(
+        (36..=36 * turns + 1).contains(&world.samples()),
+        "{} in {turns} turns",
+        world.samples()
+    );
 }
 
 #[tokio::test]
@@ -271,9 +415,11 @@ async fn without_a_terminal_each_change_is_a_line() {
     let world = galera();
     let server = world.serve().await;
     let run = start(&server, &["status", "db", "-w"], false);
-    run.says("shop/db Healthy: 3 of 3 members Synced in one primary component\n").await;
+    run.says("shop/db Healthy: 3 of 3 members Synced in one primary component\n")
+        .await;
     world.lock().cluster("db").as_galera().disconnect(2);
-    run.says("db-2 Synced → Disconnected; db-2 member → no role; +MDB212 ").await;
+    run.says("db-2 Synced → Disconnected; db-2 member → no role; +MDB212 ")
+        .await;
     run.close_stdout();
     world.lock().cluster("db").member(2).pod = Pod::Absent;
     let run = run.end().await;
@@ -281,7 +427,11 @@ async fn without_a_terminal_each_change_is_a_line() {
     // middle of it, and do not agree yet (MDB204).
     let changes = run.stdout.lines().filter(|line| !line.contains("+MDB204"));
     assert_eq!(changes.count(), 2, "{}", run.stdout);
-    assert!(run.stdout.starts_with("2026-01-02T04:00:0"), "{}", run.stdout);
+    assert!(
+        run.stdout.starts_with("2026-01-02T04:00:0"),
+        "{}",
+        run.stdout
+    );
 }
 
 #[tokio::test]
@@ -306,9 +456,26 @@ async fn jsonl_is_a_document_for_each_change() {
     run.close_stdout();
     world.lock().cluster("db").member(2).pod = Pod::Absent;
     let run = run.end().await;
-    let documents: Vec<serde_json::Value> = run.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let told: Vec<_> = documents.iter().map(|one| (one["kind"].as_str().unwrap(), one["exitCode"].as_u64().unwrap())).collect();
-    assert_eq!(told, [("Status", 0), ("Status", 4), ("Status", 0)], "{}", run.stdout);
+    let documents: Vec<serde_json::Value> = run
+        .stdout
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect();
+    let told: Vec<_> = documents
+        .iter()
+        .map(|one| {
+            (
+                one["kind"].as_str().unwrap(),
+                one["exitCode"].as_u64().unwrap(),
+            )
+        })
+        .collect();
+    assert_eq!(
+        told,
+        [("Status", 0), ("Status", 4), ("Status", 0)],
+        "{}",
+        run.stdout
+    );
 }
 
 #[tokio::test]
@@ -324,11 +491,17 @@ async fn a_terminal_shows_a_screen_that_stays_and_q_ends_it_with_the_last_verdic
     run.press(b'q');
     let run = run.end().await;
     assert_eq!(run.exit, 3);
-    let (live, last) = run.stdout.split_once("\u{1b}[?1049l").expect("the normal screen comes back");
+    let (live, last) = run
+        .stdout
+        .split_once("\u{1b}[?1049l")
+        .expect("the normal screen comes back");
     assert!(live.starts_with("\u{1b}[?2026h\u{1b}[?1049h"));
     // Only the first frame begins with an empty screen.
     assert_eq!(live.matches("\u{1b}[2J").count(), 1);
-    assert!(last.starts_with("Degraded: 2 of 3 members Synced"), "{last}");
+    assert!(
+        last.starts_with("Degraded: 2 of 3 members Synced"),
+        "{last}"
+    );
     assert!(!last.contains('\u{1b}'), "{last}");
 }
 
@@ -336,9 +509,16 @@ async fn a_terminal_shows_a_screen_that_stays_and_q_ends_it_with_the_last_verdic
 async fn forms_that_are_one_answer_are_refused_before_anything_is_asked() {
     let server = galera().serve().await;
     for form in ["json", "yaml", "name"] {
-        let run = start(&server, &["status", "-w", "-o", form], false).end().await;
+        let run = start(&server, &["status", "-w", "-o", form], false)
+            .end()
+            .await;
         assert_eq!((run.exit, run.stdout.as_str()), (2, ""));
-        assert!(run.stderr.starts_with(&format!("error: --watch cannot be used with -o {form}, ")), "{}", run.stderr);
+        assert!(
+            run.stderr
+                .starts_with(&format!("error: --watch cannot be used with -o {form}, ")),
+            "{}",
+            run.stderr
+        );
     }
     assert_eq!(server.log().len(), 0);
 }

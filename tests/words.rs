@@ -45,31 +45,52 @@ fn files(folder: &Path, extensions: &[&str], found: &mut Vec<PathBuf>) {
 /// Whether `line` has these words, and not only as a part of a longer one.
 fn says(line: &str, words: &str) -> bool {
     let is_letter = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
-    line.match_indices(words)
-        .any(|(at, _)| !is_letter(line[..at].chars().next_back()) && !is_letter(line[at + words.len()..].chars().next()))
+    line.match_indices(words).any(|(at, _)| {
+        !is_letter(line[..at].chars().next_back())
+            && !is_letter(line[at + words.len()..].chars().next())
+    })
 }
 
 /// One complaint for each word of the glossary in a line.
 fn dialect(file: &Path, line: &str) -> Vec<String> {
     let lower = line.to_lowercase();
-    let found = GLOSSARY.iter().filter(|(words, _)| lower.contains(words) && says(&lower, words));
-    found.map(|(words, instead)| format!("{}: {words:?} (write {instead:?}): {line}", file.display())).collect()
+    let found = GLOSSARY
+        .iter()
+        .filter(|(words, _)| lower.contains(words) && says(&lower, words));
+    found
+        .map(|(words, instead)| {
+            format!("{}: {words:?} (write {instead:?}): {line}", file.display())
+        })
+        .collect()
 }
 
 #[test]
 fn what_users_read_has_standard_terms() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut all = vec![root.join("README.md"), root.join("CONTRIBUTING.md")];
-    for folder in ["docs", "tests/snapshots", "tests/operations/snapshots", "tests/pvc/snapshots", "src"] {
+    for folder in [
+        "docs",
+        "tests/snapshots",
+        "tests/operations/snapshots",
+        "tests/pvc/snapshots",
+        "src",
+    ] {
         files(&root.join(folder), &["snap", "md", "json"], &mut all);
     }
     let mut wrong = Vec::new();
     for file in &all {
         let text = fs::read_to_string(file).unwrap();
         // The name and the source line of a snapshot are not shown to users.
-        let body =
-            if file.extension().is_some_and(|own| own == "snap") { text.splitn(3, "---").last() } else { Some(text.as_str()) };
-        wrong.extend(body.unwrap_or_default().lines().flat_map(|line| dialect(file, line)));
+        let body = if file.extension().is_some_and(|own| own == "snap") {
+            text.splitn(3, "---").last()
+        } else {
+            Some(text.as_str())
+        };
+        wrong.extend(
+            body.unwrap_or_default()
+                .lines()
+                .flat_map(|line| dialect(file, line)),
+        );
     }
     assert!(all.len() > 100, "the snapshots were not found");
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -79,14 +100,23 @@ fn what_users_read_has_standard_terms() {
 #[test]
 fn the_source_has_standard_terms() {
     let mut all = Vec::new();
-    files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &["rs", "sh"], &mut all);
+    files(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("src"),
+        &["rs", "sh"],
+        &mut all,
+    );
     assert!(all.len() > 100, "the source was not found");
     // Names in stored journals cannot change.
-    let is_stored = |line: &str| line.contains("serde(") || line.contains("Step::new(format!(\"hand over to");
+    let is_stored =
+        |line: &str| line.contains("serde(") || line.contains("Step::new(format!(\"hand over to");
     let mut wrong = Vec::new();
     for file in &all {
         let text = fs::read_to_string(file).unwrap();
-        wrong.extend(text.lines().filter(|line| !is_stored(line)).flat_map(|line| dialect(file, line)));
+        wrong.extend(
+            text.lines()
+                .filter(|line| !is_stored(line))
+                .flat_map(|line| dialect(file, line)),
+        );
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -100,14 +130,31 @@ fn words_are_whole() {
 /// The arguments in `docs/k9s.yaml` are ones that the program understands.
 #[tokio::test]
 async fn the_plugin_for_k9s_shows_a_cluster() {
-    let server = World::with([Cluster::galera("shop", "db", 3)]).serve().await;
-    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/k9s.yaml")).unwrap();
+    let server = World::with([Cluster::galera("shop", "db", 3)])
+        .serve()
+        .await;
+    let text =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/k9s.yaml")).unwrap();
     let plugin: serde_json::Value = serde_saphyr::from_str(&text).unwrap();
     let args = plugin["plugins"]["mariadb"]["args"].as_array().unwrap();
-    let filled = args.iter().map(|arg| arg.as_str().unwrap().replace("$NAMESPACE", "shop").replace("$NAME", "db"));
+    let filled = args.iter().map(|arg| {
+        arg.as_str()
+            .unwrap()
+            .replace("$NAMESPACE", "shop")
+            .replace("$NAME", "db")
+    });
     // The kubeconfig of the test has one context, and a watch would not end.
-    let args: Vec<String> =
-        filled.filter(|arg| !["mariadb", "--context", "$CONTEXT", "--watch"].contains(&arg.as_str())).collect();
-    let shown = run(&server, &args.iter().map(String::as_str).collect::<Vec<_>>()).await;
-    assert!(shown.exit == 0 && shown.stdout.contains("shop/db"), "{}", shown.text(&server));
+    let args: Vec<String> = filled
+        .filter(|arg| !["mariadb", "--context", "$CONTEXT", "--watch"].contains(&arg.as_str()))
+        .collect();
+    let shown = run(
+        &server,
+        &args.iter().map(String::as_str).collect::<Vec<_>>(),
+    )
+    .await;
+    assert!(
+        shown.exit == 0 && shown.stdout.contains("shop/db"),
+        "{}",
+        shown.text(&server)
+    );
 }

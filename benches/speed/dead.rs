@@ -20,8 +20,9 @@ pub fn measure(report: &mut Report, runtime: &Runtime, program: &Program) -> Res
         let kubeconfig = server.kubeconfig();
         let timeout = format!("--pod-timeout={seconds}s");
         let run = || time(&mut program.status(&kubeconfig, &["db", &timeout]), &[3, 4]);
-        let beyond: Result<Vec<f64>> =
-            (0..RUNS).map(|_| Ok((run()?.saturating_sub(Duration::from_secs(seconds))).as_secs_f64())).collect();
+        let beyond: Result<Vec<f64>> = (0..RUNS)
+            .map(|_| Ok((run()?.saturating_sub(Duration::from_secs(seconds))).as_secs_f64()))
+            .collect();
         let what = format!("{dead} of 3 pods hang: time beyond `{timeout}`");
         report.line(what, median(beyond?), 3, " s", Bar::AtMost(0.2));
     }

@@ -32,7 +32,11 @@ impl Relay {
                 tokio::spawn(relay(client, upstream.clone(), round_trip));
             }
         });
-        Ok(Self { address, connections, task })
+        Ok(Self {
+            address,
+            connections,
+            task,
+        })
     }
 
     /// Connections since the last call.
@@ -49,7 +53,9 @@ impl Drop for Relay {
 
 async fn relay(client: TcpStream, upstream: String, round_trip: Duration) {
     let ready = Instant::now() + round_trip;
-    let Ok(server) = TcpStream::connect(upstream).await else { return };
+    let Ok(server) = TcpStream::connect(upstream).await else {
+        return;
+    };
     // Without this, small writes wait for each other and the relay measures the kernel.
     if client.set_nodelay(true).is_err() || server.set_nodelay(true).is_err() {
         return;
@@ -63,12 +69,19 @@ async fn relay(client: TcpStream, upstream: String, round_trip: Duration) {
 }
 
 /// Carries bytes one way, each piece `delay` after it came, none before `ready`.
-async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, delay: Duration, ready: Instant) {
+async fn carry(
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+    delay: Duration,
+    ready: Instant,
+) {
     let (sender, mut receiver) = mpsc::channel::<(Instant, Vec<u8>)>(1024);
     let read = async move {
         loop {
             let mut piece = vec![0; 64 * 1024];
-            let Ok(length @ 1..) = from.read(&mut piece).await else { break };
+            let Ok(length @ 1..) = from.read(&mut piece).await else {
+                break;
+            };
             piece.truncate(length);
             let due = Instant::now().max(ready) + delay;
             if sender.send((due, piece)).await.is_err() {

@@ -49,13 +49,21 @@ fn main() -> ExitCode {
 
 fn bare_client(ask: &Path) -> Result<()> {
     // As the plugin's own.
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(bare::run(ask))
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(bare::run(ask))
 }
 
 fn all(words: &[String]) -> Result<()> {
     // Cargo adds `--bench`.
-    let words: Vec<&String> = words.iter().filter(|word| !word.starts_with("--")).collect();
-    let wanted = |section: &str| words.is_empty() || words.iter().any(|word| section.contains(word.as_str()));
+    let words: Vec<&String> = words
+        .iter()
+        .filter(|word| !word.starts_with("--"))
+        .collect();
+    let wanted = |section: &str| {
+        words.is_empty() || words.iter().any(|word| section.contains(word.as_str()))
+    };
     let runtime = Runtime::new()?;
     let program = Program::find();
     let place = bed(&runtime)?;
@@ -65,7 +73,8 @@ fn all(words: &[String]) -> Result<()> {
     if wanted("network") {
         report.section("A server in this process, TLS, behind a delaying relay");
         let world = World::with([Cluster::galera("shop", "db", 3)]);
-        let server = runtime.block_on(world.serve_as(Server::builder().tls(Certificates::for_name("127.0.0.1"))));
+        let server = runtime
+            .block_on(world.serve_as(Server::builder().tls(Certificates::for_name("127.0.0.1"))));
         let place = runtime.block_on(Place::find(&server.kubeconfig(), "shop", "db"))?;
         network::measure(&mut report, &runtime, &program, &place)?;
         rounds(&mut report, &runtime, &program)?;
@@ -101,19 +110,36 @@ fn all(words: &[String]) -> Result<()> {
 
 /// `SPEED_CLUSTER=NAMESPACE/NAME` is a cluster of the API server in `KUBECONFIG`.
 fn bed(runtime: &Runtime) -> Result<Option<Place>> {
-    let Ok(cluster) = std::env::var("SPEED_CLUSTER") else { return Ok(None) };
-    let (namespace, name) = cluster.split_once('/').context("SPEED_CLUSTER is not NAMESPACE/NAME")?;
-    let kubeconfig = PathBuf::from(std::env::var_os("KUBECONFIG").context("SPEED_CLUSTER is set, KUBECONFIG is not")?);
-    runtime.block_on(Place::find(&kubeconfig, namespace, name)).map(Some)
+    let Ok(cluster) = std::env::var("SPEED_CLUSTER") else {
+        return Ok(None);
+    };
+    let (namespace, name) = cluster
+        .split_once('/')
+        .context("SPEED_CLUSTER is not NAMESPACE/NAME")?;
+    let kubeconfig = PathBuf::from(
+        std::env::var_os("KUBECONFIG").context("SPEED_CLUSTER is set, KUBECONFIG is not")?,
+    );
+    runtime
+        .block_on(Place::find(&kubeconfig, namespace, name))
+        .map(Some)
 }
 
 /// What is asked, as a slow server sees it.
 fn rounds(report: &mut Report, runtime: &Runtime, program: &Program) -> Result<()> {
     let world = World::with([Cluster::galera("shop", "db", 3)]);
-    let server = runtime.block_on(world.serve_as(Server::builder().delay(Duration::from_millis(300))));
+    let server =
+        runtime.block_on(world.serve_as(Server::builder().delay(Duration::from_millis(300))));
     measure::time(&mut program.status(&server.kubeconfig(), &["db"]), SEEN)?;
-    let sizes: Vec<String> = server.log().rounds().iter().map(|round| round.len().to_string()).collect();
-    let what = format!("rounds of requests, 3 pods ({} requests)", sizes.join(" + "));
+    let sizes: Vec<String> = server
+        .log()
+        .rounds()
+        .iter()
+        .map(|round| round.len().to_string())
+        .collect();
+    let what = format!(
+        "rounds of requests, 3 pods ({} requests)",
+        sizes.join(" + ")
+    );
     report.line(what, sizes.len() as f64, 0, "", Bar::AtMost(2.0));
     Ok(())
 }
@@ -123,5 +149,9 @@ fn machine() -> Result<String> {
     let cores = std::thread::available_parallelism()?;
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load = load.split(' ').next().unwrap_or("?").to_owned();
-    Ok(format!("\n{cores} cores, {}, load {load}, {}", std::env::consts::OS, jiff::Timestamp::now().strftime("%F %H:%M UTC")))
+    Ok(format!(
+        "\n{cores} cores, {}, load {load}, {}",
+        std::env::consts::OS,
+        jiff::Timestamp::now().strftime("%F %H:%M UTC")
+    ))
 }

@@ -31,13 +31,16 @@ pub struct Cost {
 pub fn cost(command: &mut Command, codes: &[i32]) -> Result<Cost> {
     quiet(command);
     let start = Instant::now();
-    let mut child = command.spawn().with_context(|| format!("{command:?} does not start"))?;
+    let mut child = command
+        .spawn()
+        .with_context(|| format!("{command:?} does not start"))?;
     let files = PathBuf::from(format!("/proc/{}", child.id()));
     let (mut memory, mut busy) = (0, 0);
     let status = loop {
         if let Some(kib) = peak_memory(&std::fs::read_to_string(files.join("status"))?) {
             memory = kib * 1024;
-            busy = nanoseconds_on_cpu(&std::fs::read_to_string(files.join("schedstat"))?).unwrap_or(busy);
+            busy = nanoseconds_on_cpu(&std::fs::read_to_string(files.join("schedstat"))?)
+                .unwrap_or(busy);
         }
         if let Some(status) = child.try_wait()? {
             break status;
@@ -46,12 +49,22 @@ pub fn cost(command: &mut Command, codes: &[i32]) -> Result<Cost> {
     };
     let taken = start.elapsed();
     check(command, status, codes)?;
-    Ok(Cost { taken, busy: Duration::from_nanos(busy), memory })
+    Ok(Cost {
+        taken,
+        busy: Duration::from_nanos(busy),
+        memory,
+    })
 }
 
 /// A process that has ended has none.
 fn peak_memory(status: &str) -> Option<u64> {
-    status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?.trim().strip_suffix(" kB")?.parse().ok()
+    status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmHWM:"))?
+        .trim()
+        .strip_suffix(" kB")?
+        .parse()
+        .ok()
 }
 
 fn nanoseconds_on_cpu(schedstat: &str) -> Option<u64> {
@@ -59,11 +72,17 @@ fn nanoseconds_on_cpu(schedstat: &str) -> Option<u64> {
 }
 
 fn quiet(command: &mut Command) {
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
 }
 
 fn check(command: &Command, status: std::process::ExitStatus, codes: &[i32]) -> Result<()> {
-    ensure!(status.code().is_some_and(|code| codes.contains(&code)), "{command:?} ended with {status}");
+    ensure!(
+        status.code().is_some_and(|code| codes.contains(&code)),
+        "{command:?} ended with {status}"
+    );
     Ok(())
 }
 
@@ -86,7 +105,10 @@ pub struct Turns {
 
 impl Turns {
     /// Runs each contestant `turns` times after one time that does not count.
-    pub fn take(turns: usize, contestants: &mut [&mut dyn FnMut() -> Result<Duration>]) -> Result<Self> {
+    pub fn take(
+        turns: usize,
+        contestants: &mut [&mut dyn FnMut() -> Result<Duration>],
+    ) -> Result<Self> {
         let mut seconds = vec![Vec::with_capacity(turns); contestants.len()];
         for turn in 0..=turns {
             for (contestant, run) in contestants.iter_mut().enumerate() {
@@ -109,7 +131,12 @@ impl Turns {
 
     /// The median of what `compare` says of two contestants' runs of the same turn.
     pub fn paired(&self, a: usize, b: usize, compare: fn(f64, f64) -> f64) -> f64 {
-        median(self.seconds[a].iter().zip(&self.seconds[b]).map(|(a, b)| compare(*a, *b)))
+        median(
+            self.seconds[a]
+                .iter()
+                .zip(&self.seconds[b])
+                .map(|(a, b)| compare(*a, *b)),
+        )
     }
 
     /// The median of A/B, turn by turn.

@@ -27,7 +27,10 @@ pub struct Program(pub PathBuf);
 impl Program {
     /// `KUBECTL_MARIADB`, or the one cargo built for this benchmark: its dependencies have the features that tests need, too.
     pub fn find() -> Self {
-        Self(std::env::var_os("KUBECTL_MARIADB").map_or_else(|| env!("CARGO_BIN_EXE_kubectl-mariadb").into(), PathBuf::from))
+        Self(std::env::var_os("KUBECTL_MARIADB").map_or_else(
+            || env!("CARGO_BIN_EXE_kubectl-mariadb").into(),
+            PathBuf::from,
+        ))
     }
 
     pub fn command(&self, args: &[&str]) -> Command {
@@ -53,17 +56,37 @@ pub struct Place {
 impl Place {
     /// Looks the cluster up.
     pub async fn find(kubeconfig: &Path, namespace: &str, set: &str) -> Result<Self> {
-        let flags = ConnectionFlags { kubeconfig: Some(kubeconfig.to_owned()), ..ConnectionFlags::default() };
+        let flags = ConnectionFlags {
+            kubeconfig: Some(kubeconfig.to_owned()),
+            ..ConnectionFlags::default()
+        };
         let failed = |failure: kubectl_mariadb::failure::Failure| anyhow!("{failure}");
-        let api = connect(&flags, &BTreeMap::new(), None).await.map_err(failed)?;
+        let api = connect(&flags, &BTreeMap::new(), None)
+            .await
+            .map_err(failed)?;
         let uri: http::Uri = api.server().parse()?;
-        let host = uri.host().context("the address of the API server has no host")?;
+        let host = uri
+            .host()
+            .context("the address of the API server has no host")?;
         let upstream = format!("{host}:{}", uri.port_u16().unwrap_or(443));
-        let target = Target { namespace: namespace.to_owned(), name: set.to_owned() };
-        let depth = Depth { exec: false, pod_timeout: Duration::from_secs(10), clock: Clock::System };
-        let seen = observe::cluster(&api, &target, depth).await.map_err(failed)?;
+        let target = Target {
+            namespace: namespace.to_owned(),
+            name: set.to_owned(),
+        };
+        let depth = Depth {
+            exec: false,
+            pod_timeout: Duration::from_secs(10),
+            clock: Clock::System,
+        };
+        let seen = observe::cluster(&api, &target, depth)
+            .await
+            .map_err(failed)?;
         let layout = &seen.objects.stateful_set.layout;
-        let mut nodes: Vec<String> = seen.members.values().filter_map(|member| member.pod.as_ref()?.node.clone()).collect();
+        let mut nodes: Vec<String> = seen
+            .members
+            .values()
+            .filter_map(|member| member.pod.as_ref()?.node.clone())
+            .collect();
         nodes.sort();
         nodes.dedup();
         let ask = Ask {
@@ -72,7 +95,11 @@ impl Place {
             set: set.to_owned(),
             container: layout.container.clone(),
             script: script(layout, Observations::Once),
-            pods: seen.members.keys().map(|ordinal| seen.pod_name(*ordinal)).collect(),
+            pods: seen
+                .members
+                .keys()
+                .map(|ordinal| seen.pod_name(*ordinal))
+                .collect(),
             nodes,
         };
         Ok(Self { ask, upstream })
@@ -80,7 +107,13 @@ impl Place {
 
     /// The same cluster, its pods asked to run something else by the bare client.
     pub fn with_script(&self, script: &str) -> Self {
-        Self { ask: Ask { script: script.to_owned(), ..self.ask.clone() }, upstream: self.upstream.clone() }
+        Self {
+            ask: Ask {
+                script: script.to_owned(),
+                ..self.ask.clone()
+            },
+            upstream: self.upstream.clone(),
+        }
     }
 }
 
@@ -99,7 +132,11 @@ impl Far {
         let relay = Relay::start(place.upstream.clone(), round_trip).await?;
         let dir = tempfile::tempdir()?;
         let mut config = Kubeconfig::read_from(&place.ask.kubeconfig)?;
-        for cluster in config.clusters.iter_mut().filter_map(|named| named.cluster.as_mut()) {
+        for cluster in config
+            .clusters
+            .iter_mut()
+            .filter_map(|named| named.cluster.as_mut())
+        {
             let uri: http::Uri = cluster.server.as_deref().unwrap_or_default().parse()?;
             let scheme = uri.scheme_str().unwrap_or("https");
             cluster.server = Some(format!("{scheme}://{}", relay.address));
@@ -110,12 +147,26 @@ impl Far {
         std::fs::write(&kubeconfig, serde_json::to_vec(&config)?)?;
         let ask = dir.path().join("ask");
         let (namespace, set) = (place.ask.namespace.clone(), place.ask.set.clone());
-        Ask { kubeconfig: kubeconfig.clone(), ..place.ask.clone() }.save(&ask)?;
-        Ok(Self { relay, kubeconfig, ask, namespace, set, _dir: dir })
+        Ask {
+            kubeconfig: kubeconfig.clone(),
+            ..place.ask.clone()
+        }
+        .save(&ask)?;
+        Ok(Self {
+            relay,
+            kubeconfig,
+            ask,
+            namespace,
+            set,
+            _dir: dir,
+        })
     }
 
     pub fn status(&self, program: &Program) -> Command {
-        program.status(&self.kubeconfig, &[&self.set, "--namespace", &self.namespace])
+        program.status(
+            &self.kubeconfig,
+            &[&self.set, "--namespace", &self.namespace],
+        )
     }
 
     /// The bare client, as a process of its own like the plugin.

@@ -23,7 +23,12 @@ done"#;
 /// Prints the last line of a look and nothing else.
 const NOTHING: &str = "printf '@@kubectl-mariadb@@ end\\n'\n--go\n";
 
-pub fn measure(report: &mut Report, runtime: &Runtime, program: &Program, place: &Place) -> Result<()> {
+pub fn measure(
+    report: &mut Report,
+    runtime: &Runtime,
+    program: &Program,
+    place: &Place,
+) -> Result<()> {
     let pods = place.ask.pods.len();
     let empty = place.with_script(NOTHING);
     for millis in [0, 50] {
@@ -39,9 +44,13 @@ pub fn measure(report: &mut Report, runtime: &Runtime, program: &Program, place:
             ],
         )?;
         let [other, own, nothing] = [0, 1, 2].map(|contestant| 1e3 * turns.median(contestant));
-        let what = format!("loop {other:.0} ms, `status` {own:.0} ms, {pods} pods, at {millis} ms round trip");
+        let what = format!(
+            "loop {other:.0} ms, `status` {own:.0} ms, {pods} pods, at {millis} ms round trip"
+        );
         report.line(what, turns.ratio(0, 1), 1, " ×", Bar::AtLeast(5.0));
-        let what = format!("the same objects and {pods} execs that do nothing, bare client, at {millis} ms");
+        let what = format!(
+            "the same objects and {pods} execs that do nothing, bare client, at {millis} ms"
+        );
         report.line(what, nothing, 0, " ms", Bar::None);
     }
     Ok(())
@@ -49,6 +58,15 @@ pub fn measure(report: &mut Report, runtime: &Runtime, program: &Program, place:
 
 fn shell_loop(place: &Place, kubeconfig: &Path) -> Command {
     let mut command = Command::new("sh");
-    command.args(["-c", LOOP, "sh", &place.ask.namespace, &place.ask.set, &place.ask.container]).env("KUBECONFIG", kubeconfig);
+    command
+        .args([
+            "-c",
+            LOOP,
+            "sh",
+            &place.ask.namespace,
+            &place.ask.set,
+            &place.ask.container,
+        ])
+        .env("KUBECONFIG", kubeconfig);
     command
 }

@@ -21,9 +21,15 @@ pub enum Built {
 /// # Errors
 /// A missing tool or standard library, with the command that brings it; cargo's own, which has said why.
 pub fn build(platform: Platform, folder: &Path) -> Result<Built> {
-    ensure!(has_standard_library(platform)?, "its standard library is missing; say: rustup target add {}", platform.target);
+    ensure!(
+        has_standard_library(platform)?,
+        "its standard library is missing; say: rustup target add {}",
+        platform.target
+    );
     // The frameworks of macOS come with its SDK alone.
-    let linkable = platform.os != Os::Darwin || cfg!(target_os = "macos") || std::env::var_os("SDKROOT").is_some();
+    let linkable = platform.os != Os::Darwin
+        || cfg!(target_os = "macos")
+        || std::env::var_os("SDKROOT").is_some();
     let verb = match linkable {
         true if cfg!(target_os = "macos") && platform.os == Os::Darwin => "build",
         true => "zigbuild",
@@ -31,15 +37,33 @@ pub fn build(platform: Platform, folder: &Path) -> Result<Built> {
     };
     let mut build = cargo(verb);
     build
-        .args(["--profile", "archive", "--locked", "--package", PROGRAM, "--target", platform.target])
+        .args([
+            "--profile",
+            "archive",
+            "--locked",
+            "--package",
+            PROGRAM,
+            "--target",
+            platform.target,
+        ])
         .arg("--target-dir")
         .arg(folder);
-    let ended = build.current_dir(workspace()).status().with_context(|| format!("{build:?} cannot be started"))?;
+    let ended = build
+        .current_dir(workspace())
+        .status()
+        .with_context(|| format!("{build:?} cannot be started"))?;
     ensure!(ended.success(), "it does not build");
     if !linkable {
-        return Ok(Built::Compiles("linking needs the SDK of macOS: build it there, or set SDKROOT"));
+        return Ok(Built::Compiles(
+            "linking needs the SDK of macOS: build it there, or set SDKROOT",
+        ));
     }
-    Ok(Built::Program(folder.join(platform.target).join("archive").join(platform.program())))
+    Ok(Built::Program(
+        folder
+            .join(platform.target)
+            .join("archive")
+            .join(platform.program()),
+    ))
 }
 
 /// `cargo-zigbuild check` compiles the C parts with zig, too.
@@ -51,7 +75,8 @@ fn cargo(verb: &str) -> Command {
             check
         }
         verb => {
-            let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+            let mut cargo =
+                Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
             cargo.arg(verb);
             cargo
         }
@@ -71,7 +96,9 @@ pub fn tools() -> Result<()> {
 
 fn has_standard_library(platform: Platform) -> Result<bool> {
     let mut rustc = Command::new("rustc");
-    rustc.current_dir(workspace()).args(["--print", "target-libdir", "--target", platform.target]);
+    rustc
+        .current_dir(workspace())
+        .args(["--print", "target-libdir", "--target", platform.target]);
     let said = rustc.output().context("rustc cannot be started")?;
     let folder = String::from_utf8_lossy(&said.stdout).trim().to_owned();
     Ok(said.status.success() && Path::new(&folder).is_dir())

@@ -39,7 +39,8 @@ fn main() -> ExitCode {
 /// Whether every platform has its archive, or at least compiles where it cannot be linked.
 fn run(args: &Args) -> Result<bool> {
     tools()?;
-    let folder = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| release::workspace().join("target"), PathBuf::from);
+    let folder = std::env::var_os("CARGO_TARGET_DIR")
+        .map_or_else(|| release::workspace().join("target"), PathBuf::from);
     let into = folder.join("archives");
     let mut archives = Vec::new();
     let mut told = Vec::new();
@@ -50,7 +51,11 @@ fn run(args: &Args) -> Result<bool> {
         whole &= outcome.is_ok();
         told.push(match outcome {
             Ok(Ok(archive)) => {
-                let line = format!("{platform:14} {} {:.2} MB", archive.path.display(), archive.bytes as f64 / 1e6);
+                let line = format!(
+                    "{platform:14} {} {:.2} MB",
+                    archive.path.display(),
+                    archive.bytes as f64 / 1e6
+                );
                 archives.push(archive);
                 line
             }
@@ -62,8 +67,17 @@ fn run(args: &Args) -> Result<bool> {
         std::fs::write(into.join("checksums.txt"), checksums(&archives))?;
         let file = into.join("mariadb.yaml");
         std::fs::write(&file, manifest::of(&args.url, &archives))?;
-        let nowhere = if args.url == NOWHERE { "; without --url its addresses lead nowhere" } else { "" };
-        told.push(format!("{} of {} platforms are in {}{nowhere}", archives.len(), ALL.len(), file.display()));
+        let nowhere = if args.url == NOWHERE {
+            "; without --url its addresses lead nowhere"
+        } else {
+            ""
+        };
+        told.push(format!(
+            "{} of {} platforms are in {}{nowhere}",
+            archives.len(),
+            ALL.len(),
+            file.display()
+        ));
     }
     println!("{}", told.join("\n"));
     Ok(whole)
@@ -71,7 +85,14 @@ fn run(args: &Args) -> Result<bool> {
 
 fn one(platform: Platform, folder: &Path, into: &Path) -> Result<Result<Archive, &'static str>> {
     match build(platform, folder)? {
-        Built::Program(program) => pack(platform, &program, &materials::of(platform)?, into, Compression::best()).map(Ok),
+        Built::Program(program) => pack(
+            platform,
+            &program,
+            &materials::of(platform)?,
+            into,
+            Compression::best(),
+        )
+        .map(Ok),
         Built::Compiles(why) => Ok(Err(why)),
     }
 }
@@ -80,9 +101,15 @@ fn chosen(names: &[String]) -> Result<Vec<Platform>> {
     if names.is_empty() {
         return Ok(ALL.to_vec());
     }
-    let find = |name: &String| match ALL.into_iter().find(|platform| platform.to_string() == *name) {
+    let find = |name: &String| match ALL
+        .into_iter()
+        .find(|platform| platform.to_string() == *name)
+    {
         Some(platform) => Ok(platform),
-        None => bail!("there is no platform {name}; there are {}", ALL.map(|platform| platform.to_string()).join(", ")),
+        None => bail!(
+            "there is no platform {name}; there are {}",
+            ALL.map(|platform| platform.to_string()).join(", ")
+        ),
     };
     names.iter().map(find).collect()
 }

@@ -41,15 +41,25 @@ spec:
 /// The manifest of these archives, all below `url`.
 #[must_use]
 pub fn of(url: &str, archives: &[Archive]) -> String {
-    let platforms = archives.iter().map(|archive| (archive.platform, archive.sha256.as_str()));
-    head(url) + &platforms.map(|(platform, sha256)| entry(platform, url, sha256)).collect::<String>()
+    let platforms = archives
+        .iter()
+        .map(|archive| (archive.platform, archive.sha256.as_str()));
+    head(url)
+        + &platforms
+            .map(|(platform, sha256)| entry(platform, url, sha256))
+            .collect::<String>()
 }
 
 /// `krew-manifest.yaml`.
 #[must_use]
 pub fn of_repository() -> String {
     let no_sum = "0".repeat(64);
-    TEMPLATE.to_owned() + &head(NOWHERE) + &ALL.into_iter().map(|platform| entry(platform, NOWHERE, &no_sum)).collect::<String>()
+    TEMPLATE.to_owned()
+        + &head(NOWHERE)
+        + &ALL
+            .into_iter()
+            .map(|platform| entry(platform, NOWHERE, &no_sum))
+            .collect::<String>()
 }
 
 fn head(url: &str) -> String {
@@ -139,36 +149,68 @@ mod tests {
             std::fs::write(&path, of_repository()).unwrap();
         }
         let found = std::fs::read_to_string(&path).unwrap_or_default();
-        assert!(found == of_repository(), "krew-manifest.yaml differs; run: UPDATE_DOCS=1 cargo test -p release");
+        assert!(
+            found == of_repository(),
+            "krew-manifest.yaml differs; run: UPDATE_DOCS=1 cargo test -p release"
+        );
     }
 
     /// What krew and its index demand.
     #[test]
     fn six_platforms_each_with_its_archive() {
         let manifest: Manifest = serde_saphyr::from_str(&of_repository()).unwrap();
-        assert_eq!((manifest.metadata.name.as_str(), manifest.spec.version), ("mariadb", format!("v{VERSION}")));
-        assert!(manifest.spec.short_description.len() <= 50, "{}", manifest.spec.short_description);
-        assert!(manifest.spec.description.lines().all(|line| line.len() <= 80));
+        assert_eq!(
+            (manifest.metadata.name.as_str(), manifest.spec.version),
+            ("mariadb", format!("v{VERSION}"))
+        );
+        assert!(
+            manifest.spec.short_description.len() <= 50,
+            "{}",
+            manifest.spec.short_description
+        );
+        assert!(
+            manifest
+                .spec
+                .description
+                .lines()
+                .all(|line| line.len() <= 80)
+        );
         let mut pairs = Vec::new();
         for entry in &manifest.spec.platforms {
             let Labels { os, arch } = &entry.selector.match_labels;
             let windows = os == "windows";
             assert_eq!(entry.bin.ends_with(".exe"), windows);
-            assert!(
-                entry.uri.ends_with(&format!(
-                    "/v{VERSION}/{PROGRAM}_v{VERSION}_{os}_{arch}.{}",
-                    if windows { "zip" } else { "tar.gz" }
-                ))
-            );
+            assert!(entry.uri.ends_with(&format!(
+                "/v{VERSION}/{PROGRAM}_v{VERSION}_{os}_{arch}.{}",
+                if windows { "zip" } else { "tar.gz" }
+            )));
             assert!(
                 entry.sha256.len() == 64
-                    && entry.sha256.bytes().all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte))
+                    && entry
+                        .sha256
+                        .bytes()
+                        .all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte))
             );
             let files: Vec<&str> = entry.files.iter().map(|file| file.from.as_str()).collect();
             assert_eq!(files, [entry.bin.as_str(), LICENSE]);
             pairs.push(format!("{os}/{arch}"));
         }
-        assert_eq!(pairs, ["linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64", "windows/arm64"]);
-        assert_eq!(ALL.iter().filter(|platform| platform.os == Os::Windows).count(), 2);
+        assert_eq!(
+            pairs,
+            [
+                "linux/amd64",
+                "linux/arm64",
+                "darwin/amd64",
+                "darwin/arm64",
+                "windows/amd64",
+                "windows/arm64"
+            ]
+        );
+        assert_eq!(
+            ALL.iter()
+                .filter(|platform| platform.os == Os::Windows)
+                .count(),
+            2
+        );
     }
 }

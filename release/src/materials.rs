@@ -53,20 +53,44 @@ struct Kind {
 /// cargo cannot tell.
 pub fn of(platform: Platform) -> Result<String> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.current_dir(workspace()).args(["metadata", "--format-version=1", "--locked", "--filter-platform", platform.target]);
+    cargo.current_dir(workspace()).args([
+        "metadata",
+        "--format-version=1",
+        "--locked",
+        "--filter-platform",
+        platform.target,
+    ]);
     let said = cargo.output().context("cargo cannot be started")?;
-    ensure!(said.status.success(), "`cargo metadata` failed: {}", String::from_utf8_lossy(&said.stderr));
+    ensure!(
+        said.status.success(),
+        "`cargo metadata` failed: {}",
+        String::from_utf8_lossy(&said.stderr)
+    );
     let metadata: Metadata = serde_json::from_slice(&said.stdout)?;
-    let bill = serde_json::to_string_pretty(&bill(&metadata).context("cargo does not know its own package")?)?;
+    let bill = serde_json::to_string_pretty(
+        &bill(&metadata).context("cargo does not know its own package")?,
+    )?;
     Ok(bill + "\n")
 }
 
 fn bill(metadata: &Metadata) -> Option<Value> {
-    let root = &metadata.packages.iter().find(|package| package.name == PROGRAM)?.id;
+    let root = &metadata
+        .packages
+        .iter()
+        .find(|package| package.name == PROGRAM)?
+        .id;
     let linked = linked(metadata, root);
-    let packages: BTreeMap<&str, &Package> = metadata.packages.iter().map(|package| (package.id.as_str(), package)).collect();
-    let components: Vec<Value> =
-        linked.keys().filter(|id| *id != root).filter_map(|id| packages.get(id)).map(|package| component(package)).collect();
+    let packages: BTreeMap<&str, &Package> = metadata
+        .packages
+        .iter()
+        .map(|package| (package.id.as_str(), package))
+        .collect();
+    let components: Vec<Value> = linked
+        .keys()
+        .filter(|id| *id != root)
+        .filter_map(|id| packages.get(id))
+        .map(|package| component(package))
+        .collect();
     let reference = |id: &&str| packages.get(id).map(|package| purl(package));
     let dependencies: Vec<Value> = linked
         .iter()
@@ -84,14 +108,20 @@ fn bill(metadata: &Metadata) -> Option<Value> {
 
 /// Every crate that is linked, with those it links.
 fn linked<'a>(metadata: &'a Metadata, root: &'a str) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
-    let nodes: BTreeMap<&str, &Node> = metadata.resolve.nodes.iter().map(|node| (node.id.as_str(), node)).collect();
+    let nodes: BTreeMap<&str, &Node> = metadata
+        .resolve
+        .nodes
+        .iter()
+        .map(|node| (node.id.as_str(), node))
+        .collect();
     let mut found = BTreeMap::new();
     let mut left = vec![root];
     while let Some(id) = left.pop() {
         if found.contains_key(id) {
             continue;
         }
-        let is_linked = |dependency: &&Dependency| dependency.dep_kinds.iter().any(|kind| kind.kind.is_none());
+        let is_linked =
+            |dependency: &&Dependency| dependency.dep_kinds.iter().any(|kind| kind.kind.is_none());
         let deps: BTreeSet<&str> = nodes
             .get(id)
             .into_iter()
@@ -128,19 +158,30 @@ mod tests {
     #[test]
     fn what_is_linked_is_listed_and_what_only_tests_need_is_not() {
         let bill: Value = serde_json::from_str(&of(ALL[0]).unwrap()).unwrap();
-        let names: BTreeSet<&str> =
-            bill["components"].as_array().unwrap().iter().map(|component| component["name"].as_str().unwrap()).collect();
+        let names: BTreeSet<&str> = bill["components"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|component| component["name"].as_str().unwrap())
+            .collect();
         for linked in ["clap", "kube", "ring", "rustls", "tokio"] {
             assert!(names.contains(linked), "{linked} is missing");
         }
         for other in ["insta", "proptest", "jsonschema", "bed", PROGRAM] {
             assert!(!names.contains(other), "{other} is not in the program");
         }
-        let references: BTreeSet<&str> =
-            bill["components"].as_array().unwrap().iter().map(|component| component["bom-ref"].as_str().unwrap()).collect();
+        let references: BTreeSet<&str> = bill["components"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|component| component["bom-ref"].as_str().unwrap())
+            .collect();
         for dependency in bill["dependencies"].as_array().unwrap() {
             for on in dependency["dependsOn"].as_array().unwrap() {
-                assert!(references.contains(on.as_str().unwrap()), "{on} is no component");
+                assert!(
+                    references.contains(on.as_str().unwrap()),
+                    "{on} is no component"
+                );
             }
         }
     }

@@ -23,25 +23,57 @@ pub struct Platform {
 
 /// Linux without a C library of its own: one program for every distribution.
 pub const ALL: [Platform; 6] = [
-    Platform { os: Os::Linux, arch: "amd64", target: "x86_64-unknown-linux-musl" },
-    Platform { os: Os::Linux, arch: "arm64", target: "aarch64-unknown-linux-musl" },
-    Platform { os: Os::Darwin, arch: "amd64", target: "x86_64-apple-darwin" },
-    Platform { os: Os::Darwin, arch: "arm64", target: "aarch64-apple-darwin" },
-    Platform { os: Os::Windows, arch: "amd64", target: "x86_64-pc-windows-gnu" },
-    Platform { os: Os::Windows, arch: "arm64", target: "aarch64-pc-windows-gnullvm" },
+    Platform {
+        os: Os::Linux,
+        arch: "amd64",
+        target: "x86_64-unknown-linux-musl",
+    },
+    Platform {
+        os: Os::Linux,
+        arch: "arm64",
+        target: "aarch64-unknown-linux-musl",
+    },
+    Platform {
+        os: Os::Darwin,
+        arch: "amd64",
+        target: "x86_64-apple-darwin",
+    },
+    Platform {
+        os: Os::Darwin,
+        arch: "arm64",
+        target: "aarch64-apple-darwin",
+    },
+    Platform {
+        os: Os::Windows,
+        arch: "amd64",
+        target: "x86_64-pc-windows-gnu",
+    },
+    Platform {
+        os: Os::Windows,
+        arch: "arm64",
+        target: "aarch64-pc-windows-gnullvm",
+    },
 ];
 
 impl Platform {
     /// The program's file.
     #[must_use]
     pub fn program(&self) -> String {
-        if self.os == Os::Windows { format!("{PROGRAM}.exe") } else { PROGRAM.to_owned() }
+        if self.os == Os::Windows {
+            format!("{PROGRAM}.exe")
+        } else {
+            PROGRAM.to_owned()
+        }
     }
 
     /// The archive's file.
     #[must_use]
     pub fn archive(&self) -> String {
-        let ending = if self.os == Os::Windows { "zip" } else { "tar.gz" };
+        let ending = if self.os == Os::Windows {
+            "zip"
+        } else {
+            "tar.gz"
+        };
         format!("{PROGRAM}_v{VERSION}_{}_{}.{ending}", self.os, self.arch)
     }
 
@@ -53,7 +85,8 @@ impl Platform {
             "aarch64" => "arm64",
             _ => return None,
         };
-        ALL.into_iter().find(|platform| platform.os == Os::Linux && platform.arch == arch)
+        ALL.into_iter()
+            .find(|platform| platform.os == Os::Linux && platform.arch == arch)
     }
 }
 

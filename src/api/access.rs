@@ -53,14 +53,24 @@ fn nowhere() -> Failure {
 }
 
 /// The kubeconfig value: the file in the flag, or all existing files of `KUBECONFIG`, or `~/.kube/config`.
-pub(super) fn load(flags: &ConnectionFlags, env: &BTreeMap<String, String>, home: Option<&Path>) -> Result<Kubeconfig, Failure> {
+pub(super) fn load(
+    flags: &ConnectionFlags,
+    env: &BTreeMap<String, String>,
+    home: Option<&Path>,
+) -> Result<Kubeconfig, Failure> {
     if let Some(path) = &flags.kubeconfig {
         return read(path)?.ok_or_else(|| {
-            Failure::new(Kind::Usage, format!("the kubeconfig {} does not exist", path.display())).hint("see --kubeconfig")
+            Failure::new(
+                Kind::Usage,
+                format!("the kubeconfig {} does not exist", path.display()),
+            )
+            .hint("see --kubeconfig")
         });
     }
     let listed = env.get("KUBECONFIG").map_or("", String::as_str);
-    let mut paths: Vec<PathBuf> = std::env::split_paths(listed).filter(|path| !path.as_os_str().is_empty()).collect();
+    let mut paths: Vec<PathBuf> = std::env::split_paths(listed)
+        .filter(|path| !path.as_os_str().is_empty())
+        .collect();
     if paths.is_empty() {
         paths.extend(home.map(|home| home.join(".kube").join("config")));
     }
@@ -69,7 +79,13 @@ pub(super) fn load(flags: &ConnectionFlags, env: &BTreeMap<String, String>, home
         // A file that does not exist is skipped, as kubectl does.
         let Some(next) = read(path)? else { continue };
         merged = merged.merge(next).map_err(|problem| {
-            Failure::new(Kind::Usage, format!("the kubeconfig {} conflicts with an earlier one: {problem}", path.display()))
+            Failure::new(
+                Kind::Usage,
+                format!(
+                    "the kubeconfig {} conflicts with an earlier one: {problem}",
+                    path.display()
+                ),
+            )
         })?;
     }
     Ok(merged)
@@ -82,46 +98,109 @@ fn read(path: &Path) -> Result<Option<Kubeconfig>, Failure> {
             kubeconfig.current_context = kubeconfig.current_context.filter(|name| !name.is_empty());
             Ok(Some(kubeconfig))
         }
-        Err(KubeconfigError::ReadConfig(problem, _)) if problem.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(KubeconfigError::ReadConfig(problem, _)) => {
-            Err(Failure::new(Kind::Usage, format!("the kubeconfig {} cannot be read: {problem}", path.display())))
+        Err(KubeconfigError::ReadConfig(problem, _))
+            if problem.kind() == std::io::ErrorKind::NotFound =>
+        {
+            Ok(None)
         }
-        Err(problem) => {
-            Err(Failure::new(Kind::Usage, format!("the kubeconfig {} is not valid: {}", path.display(), one_line(&problem))))
-        }
+        Err(KubeconfigError::ReadConfig(problem, _)) => Err(Failure::new(
+            Kind::Usage,
+            format!(
+                "the kubeconfig {} cannot be read: {problem}",
+                path.display()
+            ),
+        )),
+        Err(problem) => Err(Failure::new(
+            Kind::Usage,
+            format!(
+                "the kubeconfig {} is not valid: {}",
+                path.display(),
+                one_line(&problem)
+            ),
+        )),
     }
 }
 
 /// A YAML error quotes several lines, which may contain credentials: only its first line is shown.
 fn one_line(problem: &KubeconfigError) -> String {
-    problem.to_string().lines().next().unwrap_or_default().to_owned()
+    problem
+        .to_string()
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 /// The entries that the flags or the current context name. `None`: there are none.
-fn from_kubeconfig(kubeconfig: &Kubeconfig, flags: &ConnectionFlags) -> Result<Option<KubeconfigAccess>, Failure> {
-    let context = match flags.context.as_ref().or(kubeconfig.current_context.as_ref()) {
-        Some(name) => find("context", name, kubeconfig.contexts.iter().map(|entry| (&entry.name, &entry.context)))?,
-        None if flags.cluster.is_none() && flags.user.is_none() => return no_context(kubeconfig, flags),
+fn from_kubeconfig(
+    kubeconfig: &Kubeconfig,
+    flags: &ConnectionFlags,
+) -> Result<Option<KubeconfigAccess>, Failure> {
+    let context = match flags
+        .context
+        .as_ref()
+        .or(kubeconfig.current_context.as_ref())
+    {
+        Some(name) => find(
+            "context",
+            name,
+            kubeconfig
+                .contexts
+                .iter()
+                .map(|entry| (&entry.name, &entry.context)),
+        )?,
+        None if flags.cluster.is_none() && flags.user.is_none() => {
+            return no_context(kubeconfig, flags);
+        }
         None => Context::default(),
     };
     let cluster = match flags.cluster.as_ref().unwrap_or(&context.cluster) {
         // With an address on the command line, no entry is required.
         name if name.is_empty() && flags.server.is_some() => Cluster::default(),
-        name => find("cluster", name, kubeconfig.clusters.iter().map(|entry| (&entry.name, &entry.cluster)))?,
+        name => find(
+            "cluster",
+            name,
+            kubeconfig
+                .clusters
+                .iter()
+                .map(|entry| (&entry.name, &entry.cluster)),
+        )?,
     };
-    let user = match flags.user.as_ref().or(context.user.as_ref()).filter(|name| !name.is_empty()) {
-        Some(name) => find("user", name, kubeconfig.auth_infos.iter().map(|entry| (&entry.name, &entry.auth_info)))?,
+    let user = match flags
+        .user
+        .as_ref()
+        .or(context.user.as_ref())
+        .filter(|name| !name.is_empty())
+    {
+        Some(name) => find(
+            "user",
+            name,
+            kubeconfig
+                .auth_infos
+                .iter()
+                .map(|entry| (&entry.name, &entry.auth_info)),
+        )?,
         None => AuthInfo::default(),
     };
-    Ok(Some(KubeconfigAccess { cluster, user, namespace: context.namespace.unwrap_or_default() }))
+    Ok(Some(KubeconfigAccess {
+        cluster,
+        user,
+        namespace: context.namespace.unwrap_or_default(),
+    }))
 }
 
-fn no_context(kubeconfig: &Kubeconfig, flags: &ConnectionFlags) -> Result<Option<KubeconfigAccess>, Failure> {
+fn no_context(
+    kubeconfig: &Kubeconfig,
+    flags: &ConnectionFlags,
+) -> Result<Option<KubeconfigAccess>, Failure> {
     if kubeconfig.contexts.is_empty() || flags.server.is_some() {
         return Ok(None);
     }
     let names = kubeconfig.contexts.iter().map(|entry| entry.name.as_str());
-    Err(Failure::new(Kind::Usage, "the kubeconfig has no current context").hint(format!("give --context: {}", listing(names))))
+    Err(
+        Failure::new(Kind::Usage, "the kubeconfig has no current context")
+            .hint(format!("give --context: {}", listing(names))),
+    )
 }
 
 fn find<'a, T: Clone + Default + 'a>(
@@ -131,33 +210,55 @@ fn find<'a, T: Clone + Default + 'a>(
 ) -> Result<T, Failure> {
     match entries.clone().find(|(entry, _)| *entry == name) {
         Some((_, value)) => Ok(value.clone().unwrap_or_default()),
-        None => Err(Failure::new(Kind::Usage, format!("the kubeconfig has no {kind} {name:?}"))
-            .hint(format!("it has: {}", listing(entries.map(|(entry, _)| entry.as_str()))))),
+        None => Err(Failure::new(
+            Kind::Usage,
+            format!("the kubeconfig has no {kind} {name:?}"),
+        )
+        .hint(format!(
+            "it has: {}",
+            listing(entries.map(|(entry, _)| entry.as_str()))
+        ))),
     }
 }
 
 fn listing<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.collect();
-    if names.is_empty() { "none".to_owned() } else { names.join(", ") }
+    if names.is_empty() {
+        "none".to_owned()
+    } else {
+        names.join(", ")
+    }
 }
 
 /// The service account, if this program runs in a pod.
 fn in_cluster(env: &BTreeMap<String, String>, service_account: &Path) -> Option<KubeconfigAccess> {
     let variable = |name: &str| env.get(name).filter(|value| !value.is_empty());
-    let (host, port) = (variable("KUBERNETES_SERVICE_HOST")?, variable("KUBERNETES_SERVICE_PORT")?);
-    let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+    let (host, port) = (
+        variable("KUBERNETES_SERVICE_HOST")?,
+        variable("KUBERNETES_SERVICE_PORT")?,
+    );
+    let host = if host.contains(':') {
+        format!("[{host}]")
+    } else {
+        host.clone()
+    };
     let file = |name: &str| service_account.join(name);
     if !file("token").exists() {
         return None;
     }
-    let namespace = variable("POD_NAMESPACE").cloned().or_else(|| std::fs::read_to_string(file("namespace")).ok());
+    let namespace = variable("POD_NAMESPACE")
+        .cloned()
+        .or_else(|| std::fs::read_to_string(file("namespace")).ok());
     Some(KubeconfigAccess {
         cluster: Cluster {
             server: Some(format!("https://{host}:{port}")),
             certificate_authority: Some(file("ca.crt").to_string_lossy().into_owned()),
             ..Cluster::default()
         },
-        user: AuthInfo { token_file: Some(file("token").to_string_lossy().into_owned()), ..AuthInfo::default() },
+        user: AuthInfo {
+            token_file: Some(file("token").to_string_lossy().into_owned()),
+            ..AuthInfo::default()
+        },
         namespace: namespace.unwrap_or_default().trim().to_owned(),
     })
 }
@@ -165,7 +266,10 @@ fn in_cluster(env: &BTreeMap<String, String>, service_account: &Path) -> Option<
 fn apply_to_cluster(cluster: &mut Cluster, flags: &ConnectionFlags) -> Result<(), Failure> {
     let insecure = flags.insecure_skip_tls_verify.unwrap_or(false);
     if insecure && flags.certificate_authority.is_some() {
-        return Err(Failure::new(Kind::Usage, "--certificate-authority and --insecure-skip-tls-verify exclude each other"));
+        return Err(Failure::new(
+            Kind::Usage,
+            "--certificate-authority and --insecure-skip-tls-verify exclude each other",
+        ));
     }
     if let Some(server) = &flags.server {
         cluster.server = Some(server.clone());
@@ -204,7 +308,10 @@ fn apply_to_user(user: &mut AuthInfo, flags: &ConnectionFlags) -> Result<(), Fai
         };
     }
     if flags.client_certificate.is_some() != flags.client_key.is_some() {
-        return Err(Failure::new(Kind::Usage, "--client-certificate and --client-key must be used together"));
+        return Err(Failure::new(
+            Kind::Usage,
+            "--client-certificate and --client-key must be used together",
+        ));
     }
     if flags.as_user.is_some() {
         user.impersonate.clone_from(&flags.as_user);
@@ -215,10 +322,22 @@ fn apply_to_user(user: &mut AuthInfo, flags: &ConnectionFlags) -> Result<(), Fai
     if !flags.as_groups.is_empty() {
         user.impersonate_groups = Some(flags.as_groups.clone());
     }
-    let has_user = user.impersonate.as_ref().is_some_and(|name| !name.is_empty());
-    let has_groups = user.impersonate_groups.as_ref().is_some_and(|groups| !groups.is_empty());
-    if !has_user && (user.impersonate_uid.is_some() || has_groups || user.impersonate_user_extra.is_some()) {
-        return Err(Failure::new(Kind::Usage, "impersonation of a group, UID or extra requires a user").hint("add --as USER"));
+    let has_user = user
+        .impersonate
+        .as_ref()
+        .is_some_and(|name| !name.is_empty());
+    let has_groups = user
+        .impersonate_groups
+        .as_ref()
+        .is_some_and(|groups| !groups.is_empty());
+    if !has_user
+        && (user.impersonate_uid.is_some() || has_groups || user.impersonate_user_extra.is_some())
+    {
+        return Err(Failure::new(
+            Kind::Usage,
+            "impersonation of a group, UID or extra requires a user",
+        )
+        .hint("add --as USER"));
     }
     Ok(())
 }

@@ -14,7 +14,11 @@ pub struct Backoff {
 impl Backoff {
     #[must_use]
     pub const fn new(first: Duration, longest: Duration) -> Self {
-        Self { first, next: first, longest }
+        Self {
+            first,
+            next: first,
+            longest,
+        }
     }
 
     /// The pause before the next attempt.

@@ -70,23 +70,48 @@ impl ExecChannel {
             namespace: Some(&pod.namespace),
             name: Some(&pod.name),
         };
-        let refused = |trouble: Trouble| NotOpened { never_ran: never_ran(&trouble), why: why(trouble, pod) };
-        let params = AttachParams { container: Some(pod.container.clone()), stdin: true, ..AttachParams::default() };
-        let request = Request::new(ask.path().map_err(refused)?).exec(&pod.name, argv.iter().copied(), &params);
-        let request =
-            request.map_err(|problem| refused(Trouble::from_kube(&ask, &api.server, kube::Error::BuildRequest(problem))))?;
+        let refused = |trouble: Trouble| NotOpened {
+            never_ran: never_ran(&trouble),
+            why: why(trouble, pod),
+        };
+        let params = AttachParams {
+            container: Some(pod.container.clone()),
+            stdin: true,
+            ..AttachParams::default()
+        };
+        let request = Request::new(ask.path().map_err(refused)?).exec(
+            &pod.name,
+            argv.iter().copied(),
+            &params,
+        );
+        let request = request.map_err(|problem| {
+            refused(Trouble::from_kube(
+                &ask,
+                &api.server,
+                kube::Error::BuildRequest(problem),
+            ))
+        })?;
         let current = api.link.current().await;
         let open = async |client: Client| {
-            client.connect(request.clone()).await.map_err(|problem| Trouble::from_kube(&ask, &api.server, problem))
+            client
+                .connect(request.clone())
+                .await
+                .map_err(|problem| Trouble::from_kube(&ask, &api.server, problem))
         };
         let mut connection = open(current.client.clone()).await;
         if let Err(trouble) = &connection
-            && api.has_another_credential(&ask, &current, trouble).await.map_err(refused)?
+            && api
+                .has_another_credential(&ask, &current, trouble)
+                .await
+                .map_err(refused)?
         {
             connection = open(api.link.current().await.client).await;
         }
         let connection = connection.map_err(refused)?;
-        Ok(Self { can_end_stdin: connection.supports_stream_close(), socket: connection.into_stream() })
+        Ok(Self {
+            can_end_stdin: connection.supports_stream_close(),
+            socket: connection.into_stream(),
+        })
     }
 
     /// Sends all of `bytes` as stdin, without ending it. For input that is smaller than the buffers on the way.
@@ -108,9 +133,15 @@ impl ExecChannel {
 
     /// Sends `bytes`, and the end of stdin if the protocol supports that. Meanwhile it passes all output to `on_arrival`, until that
     /// returns a break.
-    pub(super) async fn exchange<T>(self, bytes: &[u8], mut on_arrival: impl FnMut(Result<Arrival, String>) -> Option<T>) -> T {
+    pub(super) async fn exchange<T>(
+        self,
+        bytes: &[u8],
+        mut on_arrival: impl FnMut(Result<Arrival, String>) -> Option<T>,
+    ) -> T {
         let (mut sink, mut stream) = self.socket.split();
-        let end = self.can_end_stdin.then(|| Message::binary(vec![CLOSE, STDIN]));
+        let end = self
+            .can_end_stdin
+            .then(|| Message::binary(vec![CLOSE, STDIN]));
         let mut sending = std::pin::pin!(async move {
             for message in stdin(bytes).chain(end) {
                 sink.feed(message).await?;
@@ -153,7 +184,9 @@ fn understood(message: Option<Result<Message, SocketError>>) -> Result<Option<Ar
         }
         Some(Ok(Message::Close(_))) => return Err("the connection was closed".to_owned()),
         Some(Ok(Message::Binary(frame))) => frame,
-        Some(Ok(Message::Text(_))) => return Err("a text message came where only binary ones are allowed".to_owned()),
+        Some(Ok(Message::Text(_))) => {
+            return Err("a text message came where only binary ones are allowed".to_owned());
+        }
         // The websocket library answers pings.
         Some(Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_))) => return Ok(None),
     };
@@ -195,17 +228,32 @@ struct StatusCause {
 
 fn parse_status(payload: &[u8]) -> ChannelEnd {
     let Ok(frame) = serde_json::from_slice::<StatusFrame>(payload) else {
-        let words = format!("the end status is not understood: {}", String::from_utf8_lossy(payload));
-        return ChannelEnd::Error { words, never_ran: false };
+        let words = format!(
+            "the end status is not understood: {}",
+            String::from_utf8_lossy(payload)
+        );
+        return ChannelEnd::Error {
+            words,
+            never_ran: false,
+        };
     };
     if frame.status.as_deref() == Some("Success") {
         return ChannelEnd::Exited(0);
     }
-    let causes = frame.details.map(|details| details.causes).unwrap_or_default();
-    let code = causes.iter().find(|cause| cause.reason == "ExitCode").and_then(|cause| cause.message.trim().parse().ok());
+    let causes = frame
+        .details
+        .map(|details| details.causes)
+        .unwrap_or_default();
+    let code = causes
+        .iter()
+        .find(|cause| cause.reason == "ExitCode")
+        .and_then(|cause| cause.message.trim().parse().ok());
     match code {
         Some(code) => ChannelEnd::Exited(code),
-        None => ChannelEnd::Error { never_ran: is_missing(&frame.message) || is_unstarted(&frame.message), words: frame.message },
+        None => ChannelEnd::Error {
+            never_ran: is_missing(&frame.message) || is_unstarted(&frame.message),
+            words: frame.message,
+        },
     }
 }
 
@@ -226,9 +274,14 @@ fn is_missing(words: &str) -> bool {
 
 /// Messages for a command that was not started for another reason.
 fn is_unstarted(words: &str) -> bool {
-    ["error dialing backend", "failed to start exec", "unable to start container process", "unable to upgrade connection"]
-        .iter()
-        .any(|phrase| words.contains(phrase))
+    [
+        "error dialing backend",
+        "failed to start exec",
+        "unable to start container process",
+        "unable to upgrade connection",
+    ]
+    .iter()
+    .any(|phrase| words.contains(phrase))
 }
 
 /// The reason if an exec ended with a message of the server instead of an exit code.
@@ -245,12 +298,17 @@ pub(super) fn why_from_words(words: String) -> Why {
 /// The message of the API server about its failed connection to the kubelet. The text before it is the URL, which contains the whole
 /// command.
 fn unreached(words: &str) -> Option<&str> {
-    words.find("dial tcp ").map(|at| &words[at..]).or_else(|| words.split_once("error dialing backend: ").map(|(_, how)| how))
+    words.find("dial tcp ").map(|at| &words[at..]).or_else(|| {
+        words
+            .split_once("error dialing backend: ")
+            .map(|(_, how)| how)
+    })
 }
 
 fn why(trouble: Trouble, pod: &PodRef) -> Why {
     let words = trouble.words.as_deref().unwrap_or_default();
-    let no_such_container = trouble.code == Some(400) && words.contains(&format!("container {}", pod.container));
+    let no_such_container =
+        trouble.code == Some(400) && words.contains(&format!("container {}", pod.container));
     if trouble.code == Some(404) || no_such_container || is_missing(words) {
         return Why::NotRunning(words.to_owned());
     }
@@ -274,7 +332,10 @@ mod tests {
         let words = "Internal error occurred: error sending request: Post \"https://10.0.0.3:10250/exec/shop/db-2/mariadb?command=sh\": \
                      dial tcp 10.0.0.3:10250: connect: no route to host";
         let why = why_from_words(words.to_owned());
-        assert_eq!(why, Why::Unreachable("dial tcp 10.0.0.3:10250: connect: no route to host".to_owned()));
+        assert_eq!(
+            why,
+            Why::Unreachable("dial tcp 10.0.0.3:10250: connect: no route to host".to_owned())
+        );
         assert_eq!(
             why.to_string(),
             "the API server cannot reach the kubelet of its node: dial tcp 10.0.0.3:10250: connect: no route to host"
@@ -285,7 +346,13 @@ mod tests {
 
     #[test]
     fn a_container_that_is_gone_is_not_running() {
-        assert!(matches!(why_from_words("container not found (\"mariadb\")".to_owned()), Why::NotRunning(_)));
-        assert!(matches!(why_from_words("something else".to_owned()), Why::Failed(_)));
+        assert!(matches!(
+            why_from_words("container not found (\"mariadb\")".to_owned()),
+            Why::NotRunning(_)
+        ));
+        assert!(matches!(
+            why_from_words("something else".to_owned()),
+            Why::Failed(_)
+        ));
     }
 }

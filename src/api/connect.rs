@@ -31,29 +31,57 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// [`Kind::Usage`] if flags or kubeconfig contain nothing usable, [`Kind::Unauthorized`] if the credential plugin fails.
-pub async fn connect(flags: &ConnectionFlags, env: &BTreeMap<String, String>, home: Option<&Path>) -> Result<Api, Failure> {
+pub async fn connect(
+    flags: &ConnectionFlags,
+    env: &BTreeMap<String, String>,
+    home: Option<&Path>,
+) -> Result<Api, Failure> {
     let access = access::resolve(flags, env, home, Path::new(SERVICE_ACCOUNT))?;
-    let KubeconfigAccess { cluster, mut user, namespace } = access;
+    let KubeconfigAccess {
+        cluster,
+        mut user,
+        namespace,
+    } = access;
     let server = cluster.server.clone().unwrap_or_default();
     let url = parse_server(&server)?;
 
     let credential = match user.exec.take().filter(|_| !has_better_than_exec(&user)) {
         Some(exec) => {
-            let about = if exec.provide_cluster_info { Some(auth_cluster(&cluster)?) } else { None };
-            let credential = Credential::first(Plugin::new(exec, about, env, flags.unattended)).await.map_err(|problem| {
-                let failure = Failure::new(Kind::Unauthorized, problem.to_string());
-                if let Some(hint) = problem.hint() { failure.hint(hint) } else { failure }
-            })?;
+            let about = if exec.provide_cluster_info {
+                Some(auth_cluster(&cluster)?)
+            } else {
+                None
+            };
+            let credential = Credential::first(Plugin::new(exec, about, env, flags.unattended))
+                .await
+                .map_err(|problem| {
+                    let failure = Failure::new(Kind::Unauthorized, problem.to_string());
+                    if let Some(hint) = problem.hint() {
+                        failure.hint(hint)
+                    } else {
+                        failure
+                    }
+                })?;
             Some(credential)
         }
         None => None,
     };
     let config = config(url, &cluster, user, &namespace, env)?;
     let server: Arc<str> = server.into();
-    let log = LogLayer { log: flags.log.clone(), server: Arc::clone(&server) };
+    let log = LogLayer {
+        log: flags.log.clone(),
+        server: Arc::clone(&server),
+    };
     let link = Link::new(config, credential, log).await?;
     let (namespace, log) = (namespace.into(), flags.log.clone());
-    Ok(Api { link, server, namespace, request_timeout: flags.request_timeout, log, password: None })
+    Ok(Api {
+        link,
+        server,
+        namespace,
+        request_timeout: flags.request_timeout,
+        log,
+        password: None,
+    })
 }
 
 /// Credentials that kubectl and kube prefer to those of the plugin.
@@ -63,17 +91,27 @@ fn has_better_than_exec(user: &AuthInfo) -> bool {
 }
 
 fn parse_server(server: &str) -> Result<Uri, Failure> {
-    let with_scheme = if server.contains("://") { server.to_owned() } else { format!("http://{server}") };
+    let with_scheme = if server.contains("://") {
+        server.to_owned()
+    } else {
+        format!("http://{server}")
+    };
     let uri: Result<Uri, _> = with_scheme.parse();
     match uri {
-        Ok(uri) if matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some() => Ok(uri),
-        _ => Err(Failure::new(Kind::Usage, format!("the address of the API server {server:?} is no http or https URL"))
-            .hint("see --server, or the cluster in the kubeconfig")),
+        Ok(uri) if matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some() => {
+            Ok(uri)
+        }
+        _ => Err(Failure::new(
+            Kind::Usage,
+            format!("the address of the API server {server:?} is no http or https URL"),
+        )
+        .hint("see --server, or the cluster in the kubeconfig")),
     }
 }
 
 fn auth_cluster(cluster: &Cluster) -> Result<ExecAuthCluster, Failure> {
-    ExecAuthCluster::try_from(cluster).map_err(|problem| Failure::new(Kind::Usage, problem.to_string()))
+    ExecAuthCluster::try_from(cluster)
+        .map_err(|problem| Failure::new(Kind::Usage, problem.to_string()))
 }
 
 fn config(
@@ -101,9 +139,19 @@ fn config(
 }
 
 fn certificates(pem: &[u8]) -> Result<Vec<Vec<u8>>, Failure> {
-    let unusable = |problem: &str| Failure::new(Kind::Usage, format!("the certificate authority is not usable: {problem}"));
-    let found: Result<Vec<_>, _> =
-        CertificateDer::pem_slice_iter(pem).map(|found| found.map(|certificate| certificate.to_vec())).collect();
+    let unusable = |problem: &str| {
+        Failure::new(
+            Kind::Usage,
+            format!("the certificate authority is not usable: {problem}"),
+        )
+    };
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem)
+        .map(|found| found.map(|certificate| certificate.to_vec()))
+        .collect();
     let found = found.map_err(|problem| unusable(&problem.to_string()))?;
-    if found.is_empty() { Err(unusable("there is no certificate in it")) } else { Ok(found) }
+    if found.is_empty() {
+        Err(unusable("there is no certificate in it"))
+    } else {
+        Ok(found)
+    }
 }

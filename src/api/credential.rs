@@ -56,7 +56,10 @@ pub(super) struct Issue(u64);
 
 impl Issued {
     fn replace(&mut self, status: CredentialStatus) {
-        *self = Self { status, issue: Issue(self.issue.0 + 1) };
+        *self = Self {
+            status,
+            issue: Issue(self.issue.0 + 1),
+        };
     }
 }
 
@@ -83,7 +86,10 @@ pub(super) struct PluginError {
 
 impl PluginError {
     fn new(message: String) -> Self {
-        Self { message, hint: None }
+        Self {
+            message,
+            hint: None,
+        }
     }
 
     pub(super) fn hint(&self) -> Option<&str> {
@@ -105,13 +111,23 @@ impl Credential {
     /// # Errors
     /// It cannot be run, fails, takes too long, or its output is invalid.
     pub(super) async fn first(plugin: Plugin) -> Result<Self, PluginError> {
-        let current = Issued { status: plugin.run().await?, issue: Issue::default() };
-        Ok(Self { plugin, current: Arc::new(Mutex::new(current)) })
+        let current = Issued {
+            status: plugin.run().await?,
+            issue: Issue::default(),
+        };
+        Ok(Self {
+            plugin,
+            current: Arc::new(Mutex::new(current)),
+        })
     }
 
     /// A client certificate and its key in PEM, if the plugin returned one.
     pub(super) async fn certificate(&self) -> Option<(String, String)> {
-        let CredentialStatus { client_certificate_data, client_key_data, .. } = &self.current.lock().await.status;
+        let CredentialStatus {
+            client_certificate_data,
+            client_key_data,
+            ..
+        } = &self.current.lock().await.status;
         client_certificate_data.clone().zip(client_key_data.clone())
     }
 
@@ -142,11 +158,19 @@ impl Credential {
             }
             Ok(())
         });
-        login.await.unwrap_or_else(|problem| Err(PluginError::new(format!("the credential plugin was interrupted: {problem}"))))
+        login.await.unwrap_or_else(|problem| {
+            Err(PluginError::new(format!(
+                "the credential plugin was interrupted: {problem}"
+            )))
+        })
     }
 
     async fn keep_fresh(&self, current: &mut Issued) -> Result<(), PluginError> {
-        if current.status.expiration_timestamp.is_some_and(|end| Timestamp::now() + MARGIN > end) {
+        if current
+            .status
+            .expiration_timestamp
+            .is_some_and(|end| Timestamp::now() + MARGIN > end)
+        {
             current.replace(self.plugin.run().await?);
         }
         Ok(())
@@ -158,9 +182,11 @@ impl Credential {
         if current.status.client_certificate_data.is_none() {
             self.keep_fresh(&mut current).await?;
         }
-        let Some(token) = &current.status.token else { return Ok(None) };
-        let mut value =
-            HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| self.plugin.nonsense("its token has line breaks"))?;
+        let Some(token) = &current.status.token else {
+            return Ok(None);
+        };
+        let mut value = HeaderValue::try_from(format!("Bearer {token}"))
+            .map_err(|_| self.plugin.nonsense("its token has line breaks"))?;
         value.set_sensitive(true);
         Ok(Some(value))
     }
@@ -189,7 +215,12 @@ impl Plugin {
         env: &BTreeMap<String, String>,
         unattended: bool,
     ) -> Self {
-        Self { exec: Arc::new(exec), cluster, env: env.clone(), unattended }
+        Self {
+            exec: Arc::new(exec),
+            cluster,
+            env: env.clone(),
+            unattended,
+        }
     }
 
     fn command(&self) -> &str {
@@ -198,12 +229,25 @@ impl Plugin {
 
     async fn run(&self) -> Result<CredentialStatus, PluginError> {
         let interactive = self.interactive()?;
-        let limit = if interactive { INTERACTIVE_LIMIT } else { QUIET_LIMIT };
-        let output = tokio::time::timeout(limit, self.prepared(interactive)?.output()).await.map_err(|_| {
-            PluginError::new(format!("the credential plugin {} did not end within {}s", self.command(), limit.as_secs()))
-        })?;
+        let limit = if interactive {
+            INTERACTIVE_LIMIT
+        } else {
+            QUIET_LIMIT
+        };
+        let output = tokio::time::timeout(limit, self.prepared(interactive)?.output())
+            .await
+            .map_err(|_| {
+                PluginError::new(format!(
+                    "the credential plugin {} did not end within {}s",
+                    self.command(),
+                    limit.as_secs()
+                ))
+            })?;
         let output = output.map_err(|problem| PluginError {
-            message: format!("the credential plugin {} cannot be run: {problem}", self.command()),
+            message: format!(
+                "the credential plugin {} cannot be run: {problem}",
+                self.command()
+            ),
             hint: self.exec.install_hint.clone(),
         })?;
         self.read(&output)
@@ -214,27 +258,43 @@ impl Plugin {
         let terminal = !self.unattended && std::io::stdin().is_terminal();
         match self.exec.interactive_mode {
             Some(ExecInteractiveMode::Never) => Ok(false),
-            Some(ExecInteractiveMode::Always) if !terminal => {
-                Err(PluginError::new(format!("the credential plugin {} requires a terminal, and there is none", self.command())))
-            }
+            Some(ExecInteractiveMode::Always) if !terminal => Err(PluginError::new(format!(
+                "the credential plugin {} requires a terminal, and there is none",
+                self.command()
+            ))),
             _ => Ok(terminal),
         }
     }
 
     fn prepared(&self, interactive: bool) -> Result<Command, PluginError> {
         if self.command().is_empty() {
-            return Err(PluginError::new("the user entry has an exec credential plugin without a command".into()));
+            return Err(PluginError::new(
+                "the user entry has an exec credential plugin without a command".into(),
+            ));
         }
         let info = ExecInfo {
             api_version: self.exec.api_version.as_deref(),
             kind: "ExecCredential",
-            spec: ExecSpec { interactive, cluster: self.cluster.as_ref() },
+            spec: ExecSpec {
+                interactive,
+                cluster: self.cluster.as_ref(),
+            },
         };
-        let info = serde_json::to_string(&info).map_err(|problem| PluginError::new(problem.to_string()))?;
-        let extra = self.exec.env.iter().flatten().filter_map(|pair| pair.get("name").zip(pair.get("value")));
+        let info = serde_json::to_string(&info)
+            .map_err(|problem| PluginError::new(problem.to_string()))?;
+        let extra = self
+            .exec
+            .env
+            .iter()
+            .flatten()
+            .filter_map(|pair| pair.get("name").zip(pair.get("value")));
         let mut command = Command::new(self.command());
         command.args(self.exec.args.iter().flatten());
-        command.env_clear().envs(&self.env).envs(extra).env("KUBERNETES_EXEC_INFO", info);
+        command
+            .env_clear()
+            .envs(&self.env)
+            .envs(extra)
+            .env("KUBERNETES_EXEC_INFO", info);
         command.stdout(Stdio::piped()).kill_on_drop(true);
         if interactive {
             command.stdin(Stdio::inherit()).stderr(Stdio::inherit());
@@ -247,7 +307,11 @@ impl Plugin {
     fn read(&self, output: &Output) -> Result<CredentialStatus, PluginError> {
         if !output.status.success() {
             let words = String::from_utf8_lossy(&output.stderr);
-            let words = words.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("it gave no reason");
+            let words = words
+                .lines()
+                .rev()
+                .find(|line| !line.trim().is_empty())
+                .unwrap_or("it gave no reason");
             return Err(PluginError::new(format!(
                 "the credential plugin {} failed ({}): {words}",
                 self.command(),
@@ -255,17 +319,24 @@ impl Plugin {
             )));
         }
         // client-go takes YAML too, and some plugins write it.
-        let answer: ExecCredential =
-            serde_saphyr::from_slice(&output.stdout).map_err(|_| self.nonsense("it is not an ExecCredential"))?;
-        let status = answer.status.ok_or_else(|| self.nonsense("it has no status"))?;
-        if status.token.is_none() && (status.client_certificate_data.is_none() || status.client_key_data.is_none()) {
+        let answer: ExecCredential = serde_saphyr::from_slice(&output.stdout)
+            .map_err(|_| self.nonsense("it is not an ExecCredential"))?;
+        let status = answer
+            .status
+            .ok_or_else(|| self.nonsense("it has no status"))?;
+        if status.token.is_none()
+            && (status.client_certificate_data.is_none() || status.client_key_data.is_none())
+        {
             return Err(self.nonsense("it has neither a token nor a certificate with its key"));
         }
         Ok(status)
     }
 
     fn nonsense(&self, what: &str) -> PluginError {
-        PluginError::new(format!("the output of the credential plugin {} cannot be used: {what}", self.command()))
+        PluginError::new(format!(
+            "the output of the credential plugin {} cannot be used: {what}",
+            self.command()
+        ))
     }
 }
 

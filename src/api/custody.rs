@@ -60,21 +60,40 @@ pub async fn custody(api: &Api, namespace: &str, set: &Value) -> Custody {
     let name = metadata["name"].as_str().unwrap_or_default();
     let horizontal = autoscalers(api, namespace, HORIZONTAL, |scaler| scaler.horizontal(name));
     let vertical = autoscalers(api, namespace, VERTICAL, |scaler| scaler.vertical(name));
-    let (horizontal, vertical, owner) = futures::future::join3(horizontal, vertical, owner(api, namespace, metadata)).await;
+    let (horizontal, vertical, owner) =
+        futures::future::join3(horizontal, vertical, owner(api, namespace, metadata)).await;
     let gitops = gitops(metadata).or_else(|| gitops(&owner?["metadata"]));
-    Custody { gitops, gitops_paused: false, helm, horizontal, vertical }
+    Custody {
+        gitops,
+        gitops_paused: false,
+        helm,
+        horizontal,
+        vertical,
+    }
 }
 
 /// The object of mariadb-operator that owns the StatefulSet: a client that writes the object changes the StatefulSet.
 async fn owner(api: &Api, namespace: &str, metadata: &Value) -> Option<Value> {
     let owners = metadata["ownerReferences"].as_array()?;
-    let owner = owners.iter().find(|owner| owner["kind"] == "MariaDB" && owner["controller"] == true)?;
+    let owner = owners
+        .iter()
+        .find(|owner| owner["kind"] == "MariaDB" && owner["controller"] == true)?;
     let group = ApiGroup::of_api_version(owner["apiVersion"].as_str()?)?;
-    read(api, Resource::MariaDbs(group), namespace, owner["name"].as_str()?).await.ok()
+    read(
+        api,
+        Resource::MariaDbs(group),
+        namespace,
+        owner["name"].as_str()?,
+    )
+    .await
+    .ok()
 }
 
 fn gitops(metadata: &Value) -> Option<GitOps> {
-    GitOps::of(|name| metadata["labels"][name].as_str(), metadata["annotations"]["argocd.argoproj.io/tracking-id"].as_str())
+    GitOps::of(
+        |name| metadata["labels"][name].as_str(),
+        metadata["annotations"]["argocd.argoproj.io/tracking-id"].as_str(),
+    )
 }
 
 async fn autoscalers(
@@ -83,7 +102,13 @@ async fn autoscalers(
     kind: (&'static str, &'static str),
     of: impl Fn(Scaler) -> Option<Autoscaler>,
 ) -> Fact<Vec<Autoscaler>> {
-    let ask = ApiRequest { verb: "list", group: kind.0, resource: kind.1, namespace: Some(namespace), name: None };
+    let ask = ApiRequest {
+        verb: "list",
+        group: kind.0,
+        resource: kind.1,
+        namespace: Some(namespace),
+        name: None,
+    };
     match objects::list::<Scaler>(api, &ask, ListParams::default()).await {
         Ok(scalers) => Fact::Known(scalers.into_iter().filter_map(of).collect()),
         // Not installed.
@@ -101,14 +126,25 @@ impl ScalerTarget {
 impl Scaler {
     fn horizontal(self, set: &str) -> Option<Autoscaler> {
         self.spec.scale_target_ref.filter(|target| target.is(set))?;
-        let keda = self.metadata.owner_references.into_iter().find(|owner| owner.kind == "ScaledObject");
-        Some(keda.map_or(Autoscaler::Horizontal(self.metadata.name), |owner| Autoscaler::Keda(owner.name)))
+        let keda = self
+            .metadata
+            .owner_references
+            .into_iter()
+            .find(|owner| owner.kind == "ScaledObject");
+        Some(
+            keda.map_or(Autoscaler::Horizontal(self.metadata.name), |owner| {
+                Autoscaler::Keda(owner.name)
+            }),
+        )
     }
 
     /// One that only recommends, or sets resources only at creation, replaces no pod.
     fn vertical(self, set: &str) -> Option<Autoscaler> {
         self.spec.target_ref.filter(|target| target.is(set))?;
-        let mode = self.spec.update_policy.and_then(|policy| policy.update_mode);
+        let mode = self
+            .spec
+            .update_policy
+            .and_then(|policy| policy.update_mode);
         let evicts = !matches!(mode.as_deref(), Some("Off" | "Initial"));
         evicts.then_some(Autoscaler::Vertical(self.metadata.name))
     }

@@ -21,9 +21,7 @@ pub enum ExecEnd {
         stderr: Vec<u8>,
     },
     /// All output was received. The command did not wait for its exit code (see [`exec_until`]).
-    Complete {
-        stdout: Vec<u8>,
-    },
+    Complete { stdout: Vec<u8> },
     /// It did not run.
     Refused(Why),
     /// It may have run: check before you repeat it.
@@ -35,7 +33,14 @@ pub enum ExecEnd {
 /// If a server supports only `v4.channel.k8s.io`, the command never receives the end of stdin, so it must not wait for it. `limit` covers
 /// everything from the connection to the last byte. More than `max_output` bytes (both streams together) result in [`ExecEnd::Lost`].
 /// Audit logs contain argv: it must contain no secrets and no SQL.
-pub async fn exec(api: &Api, pod: &PodRef, argv: &[&str], stdin: &[u8], limit: Duration, max_output: usize) -> ExecEnd {
+pub async fn exec(
+    api: &Api,
+    pod: &PodRef,
+    argv: &[&str],
+    stdin: &[u8],
+    limit: Duration,
+    max_output: usize,
+) -> ExecEnd {
     limited(api, pod, argv, stdin, None, limit, max_output).await
 }
 
@@ -77,7 +82,14 @@ enum OutputEnd {
     Ended(String),
 }
 
-async fn run(api: &Api, pod: &PodRef, argv: &[&str], stdin: &[u8], last: Option<&str>, max_output: usize) -> ExecEnd {
+async fn run(
+    api: &Api,
+    pod: &PodRef,
+    argv: &[&str],
+    stdin: &[u8],
+    last: Option<&str>,
+    max_output: usize,
+) -> ExecEnd {
     let channel = match ExecChannel::open(api, pod, argv).await {
         Ok(channel) => channel,
         Err(refused) if refused.never_ran => return ExecEnd::Refused(refused.why),
@@ -98,7 +110,8 @@ async fn run(api: &Api, pod: &PodRef, argv: &[&str], stdin: &[u8], last: Option<
         if stdout.len() + stderr.len() > max_output {
             return Some(OutputEnd::TooMuch);
         }
-        last.is_some_and(|last| ends_with_line(&stdout, last)).then_some(OutputEnd::Complete)
+        last.is_some_and(|last| ends_with_line(&stdout, last))
+            .then_some(OutputEnd::Complete)
     });
     let grace = async {
         status.notified().await;
@@ -109,17 +122,33 @@ async fn run(api: &Api, pod: &PodRef, argv: &[&str], stdin: &[u8], last: Option<
         () = grace => OutputEnd::Ended(String::new()),
     };
     match (stop, ended) {
-        (OutputEnd::TooMuch, _) => ExecEnd::Lost(Why::Failed(format!("it wrote more than {max_output} bytes and was stopped"))),
+        (OutputEnd::TooMuch, _) => ExecEnd::Lost(Why::Failed(format!(
+            "it wrote more than {max_output} bytes and was stopped"
+        ))),
         (OutputEnd::Complete, _) => ExecEnd::Complete { stdout },
-        (_, Some(ChannelEnd::Exited(code))) => ExecEnd::Exited { code, stdout, stderr },
-        (_, Some(ChannelEnd::Error { words, never_ran: true })) => ExecEnd::Refused(why_from_words(words)),
+        (_, Some(ChannelEnd::Exited(code))) => ExecEnd::Exited {
+            code,
+            stdout,
+            stderr,
+        },
+        (
+            _,
+            Some(ChannelEnd::Error {
+                words,
+                never_ran: true,
+            }),
+        ) => ExecEnd::Refused(why_from_words(words)),
         (_, Some(ChannelEnd::Error { words, .. })) => ExecEnd::Lost(why_from_words(words)),
-        (OutputEnd::Ended(how), None) => ExecEnd::Lost(Why::Failed(format!("no exit code arrived: {how}"))),
+        (OutputEnd::Ended(how), None) => {
+            ExecEnd::Lost(Why::Failed(format!("no exit code arrived: {how}")))
+        }
     }
 }
 
 /// Whether the last line that is not empty is `last`, and complete.
 fn ends_with_line(output: &[u8], last: &str) -> bool {
-    let Some(before) = output.trim_ascii_end().strip_suffix(last.as_bytes()) else { return false };
+    let Some(before) = output.trim_ascii_end().strip_suffix(last.as_bytes()) else {
+        return false;
+    };
     output.ends_with(b"\n") && (before.is_empty() || before.ends_with(b"\n"))
 }

@@ -162,21 +162,41 @@ struct NodeExpression {
 impl TemplateSpec {
     /// The first statement in a script of the template that makes a server writable or ends its replication.
     fn promoting_statement(&self) -> Option<String> {
-        const STATEMENTS: [&str; 4] = ["SET GLOBAL read_only=0", "SET GLOBAL read_only=OFF", "RESET SLAVE", "RESET REPLICA"];
+        const STATEMENTS: [&str; 4] = [
+            "SET GLOBAL read_only=0",
+            "SET GLOBAL read_only=OFF",
+            "RESET SLAVE",
+            "RESET REPLICA",
+        ];
         let compact = |text: &str| text.split_whitespace().collect::<String>().to_lowercase();
-        let words = self.containers.iter().flat_map(|one| [&one.command, &one.args, &one.lifecycle.post_start.exec.command]);
+        let words = self.containers.iter().flat_map(|one| {
+            [
+                &one.command,
+                &one.args,
+                &one.lifecycle.post_start.exec.command,
+            ]
+        });
         let scripts: String = words.flatten().map(|word| compact(word)).collect();
-        STATEMENTS.into_iter().find(|statement| scripts.contains(&compact(statement))).map(str::to_owned)
+        STATEMENTS
+            .into_iter()
+            .find(|statement| scripts.contains(&compact(statement)))
+            .map(str::to_owned)
     }
 
     /// The only node on which every pod may run.
     fn node(&self) -> Option<String> {
         let by_label = self.node_selector.get(HOSTNAME).cloned();
-        let by_name = Some(&self.node_name).filter(|name| !name.is_empty()).cloned();
+        let by_name = Some(&self.node_name)
+            .filter(|name| !name.is_empty())
+            .cloned();
         // The terms are alternatives; within one term, everything must match.
         let terms = &self.affinity.node_affinity.required.node_selector_terms;
         let by_term = match terms.as_slice() {
-            [term] => term.match_expressions.iter().chain(&term.match_fields).find_map(NodeExpression::node),
+            [term] => term
+                .match_expressions
+                .iter()
+                .chain(&term.match_fields)
+                .find_map(NodeExpression::node),
             _ => None,
         };
         by_name.or(by_label).or(by_term)
@@ -187,13 +207,21 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 
 impl NodeExpression {
     fn node(&self) -> Option<String> {
-        let names_nodes = [HOSTNAME, "metadata.name"].contains(&self.key.as_str()) && self.operator == "In";
-        self.values.first().filter(|_| names_nodes && self.values.len() == 1).cloned()
+        let names_nodes =
+            [HOSTNAME, "metadata.name"].contains(&self.key.as_str()) && self.operator == "In";
+        self.values
+            .first()
+            .filter(|_| names_nodes && self.values.len() == 1)
+            .cloned()
     }
 }
 
 /// `labels` are those of the StatefulSet. `None`: no container of the template runs MariaDB.
-pub(super) fn resolve(template: &PodTemplate, claim_templates: &[String], labels: &BTreeMap<String, String>) -> Option<Layout> {
+pub(super) fn resolve(
+    template: &PodTemplate,
+    claim_templates: &[String],
+    labels: &BTreeMap<String, String>,
+) -> Option<Layout> {
     let spec = &template.spec;
     let container = program::server(&spec.containers)?;
     let mut mounts: Vec<Mount> = container
@@ -201,19 +229,40 @@ pub(super) fn resolve(template: &PodTemplate, claim_templates: &[String], labels
         .iter()
         .map(|mount| {
             let (source, claim) = source(&mount.name, &spec.volumes, claim_templates);
-            Mount { path: mount.mount_path.clone(), volume: mount.name.clone(), source, claim }
+            Mount {
+                path: mount.mount_path.clone(),
+                volume: mount.name.clone(),
+                source,
+                claim,
+            }
         })
         .collect();
     mounts.sort_by_key(|mount| {
-        (!is_datadir(&mount.path), mount.source != VolumeSource::Claim, mount.source == VolumeSource::Other)
+        (
+            !is_datadir(&mount.path),
+            mount.source != VolumeSource::Claim,
+            mount.source == VolumeSource::Other,
+        )
     });
-    let others = spec.containers.iter().chain(&spec.init_containers).filter(|other| other.name != container.name);
-    let named = mounts.iter().filter_map(|mount| Some((mount.volume.clone(), mount.claim.clone()?))).collect();
+    let others = spec
+        .containers
+        .iter()
+        .chain(&spec.init_containers)
+        .filter(|other| other.name != container.name);
+    let named = mounts
+        .iter()
+        .filter_map(|mount| Some((mount.volume.clone(), mount.claim.clone()?)))
+        .collect();
     Some(Layout {
-        other_images: others.map(|other| (other.name.clone(), other.image.clone())).collect(),
+        other_images: others
+            .map(|other| (other.name.clone(), other.image.clone()))
+            .collect(),
         promoting_statement: spec.promoting_statement(),
         pre_stop: container.lifecycle.pre_stop.is_some(),
-        folder_by_pod: container.volume_mounts.iter().any(|mount| is_datadir(&mount.mount_path) && mount.sub_path_expr.is_some()),
+        folder_by_pod: container
+            .volume_mounts
+            .iter()
+            .any(|mount| is_datadir(&mount.mount_path) && mount.sub_path_expr.is_some()),
         named_claims: named,
         container: container.name.clone(),
         image: container.image.clone(),
@@ -231,21 +280,38 @@ pub(super) fn resolve(template: &PodTemplate, claim_templates: &[String], labels
 
 /// A Bitnami chart is recognized by its paths and variables; other charts may have the same label.
 fn chart(container: &LayoutContainer, labels: &BTreeMap<String, String>) -> Option<Chart> {
-    let has_path = container
-        .volume_mounts
-        .iter()
-        .any(|mount| mount.mount_path.starts_with("/bitnami/mariadb") || mount.mount_path.starts_with("/opt/bitnami/"));
-    if !has_path && !container.env.iter().any(|variable| variable.name == "BITNAMI_DEBUG") {
+    let has_path = container.volume_mounts.iter().any(|mount| {
+        mount.mount_path.starts_with("/bitnami/mariadb")
+            || mount.mount_path.starts_with("/opt/bitnami/")
+    });
+    if !has_path
+        && !container
+            .env
+            .iter()
+            .any(|variable| variable.name == "BITNAMI_DEBUG")
+    {
         return None;
     }
     let label = labels.get("helm.sh/chart").map_or("", String::as_str);
     // `mariadb-galera-14.0.10`: the version begins at the first part that is a number.
-    let version =
-        label.match_indices('-').map(|(at, _)| &label[at + 1..]).find(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
-    let is_galera =
-        label.starts_with("mariadb-galera-") || container.env.iter().any(|variable| variable.name.starts_with("MARIADB_GALERA_"));
-    let kind = if is_galera { ChartKind::BitnamiGalera } else { ChartKind::Bitnami };
-    Some(Chart { kind, version: version.map(str::to_owned) })
+    let version = label
+        .match_indices('-')
+        .map(|(at, _)| &label[at + 1..])
+        .find(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+    let is_galera = label.starts_with("mariadb-galera-")
+        || container
+            .env
+            .iter()
+            .any(|variable| variable.name.starts_with("MARIADB_GALERA_"));
+    let kind = if is_galera {
+        ChartKind::BitnamiGalera
+    } else {
+        ChartKind::Bitnami
+    };
+    Some(Chart {
+        kind,
+        version: version.map(str::to_owned),
+    })
 }
 
 /// The port of the group communication of Galera.
@@ -253,32 +319,69 @@ const GROUP_PORT: u16 = 4567;
 
 /// Signs of Galera, as `where: what`.
 fn galera_signs(container: &LayoutContainer) -> Vec<String> {
-    let port = container.ports.iter().any(|port| port.container_port == GROUP_PORT).then(|| format!("port: {GROUP_PORT}"));
-    let speaks = |text: &str| ["wsrep", "galera"].iter().find(|word| text.to_ascii_lowercase().contains(*word)).copied();
-    let words = container.command.iter().map(|word| ("command", word)).chain(container.args.iter().map(|word| ("args", word)));
+    let port = container
+        .ports
+        .iter()
+        .any(|port| port.container_port == GROUP_PORT)
+        .then(|| format!("port: {GROUP_PORT}"));
+    let speaks = |text: &str| {
+        ["wsrep", "galera"]
+            .iter()
+            .find(|word| text.to_ascii_lowercase().contains(*word))
+            .copied()
+    };
+    let words = container
+        .command
+        .iter()
+        .map(|word| ("command", word))
+        .chain(container.args.iter().map(|word| ("args", word)));
     let in_words = words.filter_map(|(place, word)| Some(format!("{place}: {}", speaks(word)?)));
-    let in_env = container.env.iter().filter(|variable| speaks(&variable.name).is_some());
-    port.into_iter().chain(in_words).chain(in_env.map(|variable| format!("env: {}", variable.name))).collect()
+    let in_env = container
+        .env
+        .iter()
+        .filter(|variable| speaks(&variable.name).is_some());
+    port.into_iter()
+        .chain(in_words)
+        .chain(in_env.map(|variable| format!("env: {}", variable.name)))
+        .collect()
 }
 
 fn is_datadir(path: &str) -> bool {
     let path = path.trim_end_matches('/');
-    matches!(path, "/var/lib/mysql" | "/var/lib/mysql/data" | "/bitnami/mariadb" | "/bitnami/mariadb/data" | "/var/lib/mariadb")
+    matches!(
+        path,
+        "/var/lib/mysql"
+            | "/var/lib/mysql/data"
+            | "/bitnami/mariadb"
+            | "/bitnami/mariadb/data"
+            | "/var/lib/mariadb"
+    )
 }
 
 /// The kind of a volume, and the PVC that it names.
-fn source(name: &str, volumes: &[LayoutVolume], claim_templates: &[String]) -> (VolumeSource, Option<String>) {
+fn source(
+    name: &str,
+    volumes: &[LayoutVolume],
+    claim_templates: &[String],
+) -> (VolumeSource, Option<String>) {
     if claim_templates.iter().any(|template| template == name) {
         return (VolumeSource::Claim, None);
     }
-    let kind = volumes.iter().find(|volume| volume.name == name).and_then(|volume| volume.kind.first_key_value());
+    let kind = volumes
+        .iter()
+        .find(|volume| volume.name == name)
+        .and_then(|volume| volume.kind.first_key_value());
     let text = |value: &Value, field: &str| value[field].as_str().map(str::to_owned);
     match kind.map(|(kind, value)| (kind.as_str(), value)) {
         Some(("persistentVolumeClaim", value)) => (VolumeSource::Claim, text(value, "claimName")),
         // An inline CSI volume and an ephemeral PVC are created for their pod.
         Some(("emptyDir" | "ephemeral" | "csi", _)) => (VolumeSource::EmptyDir, None),
-        Some(("hostPath", value)) => (VolumeSource::HostPath(text(value, "path").unwrap_or_default()), None),
-        None | Some(("configMap" | "secret" | "projected" | "downwardAPI" | "image" | "gitRepo", _)) => {
+        Some(("hostPath", value)) => (
+            VolumeSource::HostPath(text(value, "path").unwrap_or_default()),
+            None,
+        ),
+        None
+        | Some(("configMap" | "secret" | "projected" | "downwardAPI" | "image" | "gitRepo", _)) => {
             (VolumeSource::Other, None)
         }
         Some(_) => (VolumeSource::Remote, None),
@@ -287,13 +390,22 @@ fn source(name: &str, volumes: &[LayoutVolume], claim_templates: &[String]) -> (
 
 /// Switches by which this container would bootstrap a new cluster at every start, as `where: what`.
 fn bootstrap_switches(container: &LayoutContainer) -> Vec<String> {
-    let words = container.command.iter().map(|word| ("command", word)).chain(container.args.iter().map(|word| ("args", word)));
-    let in_words = words.filter_map(|(place, word)| switch_in(word).map(|switch| format!("{place}: {switch}")));
+    let words = container
+        .command
+        .iter()
+        .map(|word| ("command", word))
+        .chain(container.args.iter().map(|word| ("args", word)));
+    let in_words = words
+        .filter_map(|(place, word)| switch_in(word).map(|switch| format!("{place}: {switch}")));
     let in_env = container.env.iter().filter_map(|variable| {
         let value = variable.value.as_deref()?.trim();
         let bootstraps = BOOTSTRAP_VARIABLES.contains(&variable.name.as_str())
             && ["yes", "true", "1"].contains(&value.to_ascii_lowercase().as_str());
-        let switch = if bootstraps { Some(value) } else { switch_in(value) };
+        let switch = if bootstraps {
+            Some(value)
+        } else {
+            switch_in(value)
+        };
         Some(format!("env: {}={}", variable.name, switch?))
     });
     in_words.chain(in_env).collect()
@@ -303,13 +415,17 @@ const BOOTSTRAP_VARIABLES: [&str; 2] = ["MARIADB_GALERA_CLUSTER_BOOTSTRAP", "WSR
 
 /// The switch in an argument or in a script. A script that decides for itself when to use it is no switch.
 fn switch_in(text: &str) -> Option<&'static str> {
-    let decides = text.split_whitespace().any(|token| matches!(token, "if" | "case" | "&&" | "||" | "[" | "[["));
+    let decides = text
+        .split_whitespace()
+        .any(|token| matches!(token, "if" | "case" | "&&" | "||" | "[" | "[["));
     if decides {
         return None;
     }
     let mut tokens = text.split(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ';'));
     tokens.find_map(|token| match token.replace('_', "-").as_str() {
-        "--wsrep-new-cluster" | "--wsrep-new-cluster=ON" | "--wsrep-new-cluster=1" => Some("--wsrep-new-cluster"),
+        "--wsrep-new-cluster" | "--wsrep-new-cluster=ON" | "--wsrep-new-cluster=1" => {
+            Some("--wsrep-new-cluster")
+        }
         // An address without members bootstraps a cluster, too.
         "gcomm://" | "--wsrep-cluster-address=gcomm://" => Some("gcomm://"),
         _ => None,

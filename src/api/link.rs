@@ -40,20 +40,36 @@ impl Link {
     ///
     /// # Errors
     /// The credentials of the context cannot be used.
-    pub async fn new(config: Config, credential: Option<Credential>, log: LogLayer) -> Result<Self, Failure> {
+    pub async fn new(
+        config: Config,
+        credential: Option<Credential>,
+        log: LogLayer,
+    ) -> Result<Self, Failure> {
         let issue = match &credential {
             Some(credential) => credential.issue().await,
             None => Issue::default(),
         };
         let client = build(&config, credential.as_ref(), &log).await?;
         let current = Mutex::new(ActiveClient { client, issue });
-        Ok(Self(Arc::new(Inner { config, log, credential, current })))
+        Ok(Self(Arc::new(Inner {
+            config,
+            log,
+            credential,
+            current,
+        })))
     }
 
     /// First renews a credential that is about to expire. If that fails, the old one is used, and the response of the API server shows why.
     pub async fn current(&self) -> ActiveClient {
-        let Inner { config, log, credential, current } = &*self.0;
-        let Some(credential) = credential else { return current.lock().await.clone() };
+        let Inner {
+            config,
+            log,
+            credential,
+            current,
+        } = &*self.0;
+        let Some(credential) = credential else {
+            return current.lock().await.clone();
+        };
         let issue = credential.renewed().await;
         let mut current = current.lock().await;
         if current.issue != issue {
@@ -72,13 +88,19 @@ impl Link {
     /// # Errors
     /// The credential plugin fails.
     pub async fn replaced(&self, refused: &ActiveClient) -> Result<bool, PluginError> {
-        let Some(credential) = &self.0.credential else { return Ok(false) };
+        let Some(credential) = &self.0.credential else {
+            return Ok(false);
+        };
         credential.replace(refused.issue).await.map(|()| true)
     }
 }
 
 /// Old `auth-provider` entries may run a command here, which would block: so this runs in its own thread.
-async fn build(config: &Config, credential: Option<&Credential>, log: &LogLayer) -> Result<Client, Failure> {
+async fn build(
+    config: &Config,
+    credential: Option<&Credential>,
+    log: &LogLayer,
+) -> Result<Client, Failure> {
     let (mut config, credential, log) = (config.clone(), credential.cloned(), log.clone());
     if let Some(credential) = &credential
         && let Some((certificate, key)) = credential.certificate().await
@@ -90,14 +112,29 @@ async fn build(config: &Config, credential: Option<&Credential>, log: &LogLayer)
         let builder = ClientBuilder::try_from(config)?.with_layer(&log);
         Ok(match credential {
             // The layer requires a service that can be cloned, which the one of kube cannot.
-            Some(credential) => builder.with_layer(&BufferLayer::new(64)).with_layer(&AsyncFilterLayer::new(credential)).build(),
+            Some(credential) => builder
+                .with_layer(&BufferLayer::new(64))
+                .with_layer(&AsyncFilterLayer::new(credential))
+                .build(),
             None => builder.build(),
         })
     });
-    let built = built.await.map_err(|problem| Failure::new(Kind::Other, format!("the client could not be built: {problem}")))?;
+    let built = built.await.map_err(|problem| {
+        Failure::new(
+            Kind::Other,
+            format!("the client could not be built: {problem}"),
+        )
+    })?;
     built.map_err(|problem| {
-        let kind = if matches!(problem, kube::Error::Auth(_)) { Kind::Unauthorized } else { Kind::Usage };
-        Failure::new(kind, format!("the credentials of this context are not usable: {problem}"))
-            .hint("see `kubectl config view --minify`")
+        let kind = if matches!(problem, kube::Error::Auth(_)) {
+            Kind::Unauthorized
+        } else {
+            Kind::Usage
+        };
+        Failure::new(
+            kind,
+            format!("the credentials of this context are not usable: {problem}"),
+        )
+        .hint("see `kubectl config view --minify`")
     })
 }

@@ -37,7 +37,11 @@ pub struct Log {
 impl Log {
     /// `say` receives whole lines.
     pub fn new(level: u8, say: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        Self { level, changes: false, say: Some(Arc::new(say)) }
+        Self {
+            level,
+            changes: false,
+            say: Some(Arc::new(say)),
+        }
     }
 
     /// The same, and every request that changes something.
@@ -62,8 +66,13 @@ impl Log {
 
     fn headers(&self, level: u8, what: &str, headers: &HeaderMap) {
         for (name, value) in headers {
-            let secret = value.is_sensitive() || [header::AUTHORIZATION, header::COOKIE, header::SET_COOKIE].contains(name);
-            let value = if secret { HIDDEN.into() } else { String::from_utf8_lossy(value.as_bytes()) };
+            let secret = value.is_sensitive()
+                || [header::AUTHORIZATION, header::COOKIE, header::SET_COOKIE].contains(name);
+            let value = if secret {
+                HIDDEN.into()
+            } else {
+                String::from_utf8_lossy(value.as_bytes())
+            };
             self.say(level, || format!("  {what} {name}: {value}"));
         }
     }
@@ -72,10 +81,20 @@ impl Log {
     pub(super) fn body(&self, text: &str) {
         self.say(BODIES, || {
             let shown = shown(text);
-            let most = if self.level >= WHOLE_BODIES { shown.len() } else { shown.len().min(CUT) };
-            let end = (0..=most).rev().find(|end| shown.is_char_boundary(*end)).unwrap_or(0);
-            let cut =
-                if end < shown.len() { format!(" [truncated: {} bytes in total, see -v=9]", shown.len()) } else { String::new() };
+            let most = if self.level >= WHOLE_BODIES {
+                shown.len()
+            } else {
+                shown.len().min(CUT)
+            };
+            let end = (0..=most)
+                .rev()
+                .find(|end| shown.is_char_boundary(*end))
+                .unwrap_or(0);
+            let cut = if end < shown.len() {
+                format!(" [truncated: {} bytes in total, see -v=9]", shown.len())
+            } else {
+                String::new()
+            };
             format!("  body: {}{cut}", &shown[..end])
         });
     }
@@ -108,10 +127,15 @@ fn shown(text: &str) -> String {
 fn hide(value: &mut Value) {
     match value {
         Value::Object(fields) => {
-            let kind = fields.get("kind").and_then(Value::as_str).unwrap_or_default();
-            let of_secrets = ["Secret", "SecretList", "TokenRequest", "TokenReview"].contains(&kind);
+            let kind = fields
+                .get("kind")
+                .and_then(Value::as_str)
+                .unwrap_or_default();
+            let of_secrets =
+                ["Secret", "SecretList", "TokenRequest", "TokenReview"].contains(&kind);
             // An environment variable: its name does not prove that the value is no secret, so no value is shown.
-            let variable = fields.get("name").is_some_and(Value::is_string) && fields.get("value").is_some_and(Value::is_string);
+            let variable = fields.get("name").is_some_and(Value::is_string)
+                && fields.get("value").is_some_and(Value::is_string);
             for (name, field) in fields {
                 let secret = match name.as_str() {
                     "data" | "stringData" | "items" | "status" | "spec" => of_secrets,
@@ -143,7 +167,10 @@ impl<S> Layer<S> for LogLayer {
     type Service = Logged<S>;
 
     fn layer(&self, inner: S) -> Logged<S> {
-        Logged { inner, layer: self.clone() }
+        Logged {
+            inner,
+            layer: self.clone(),
+        }
     }
 }
 
@@ -164,7 +191,12 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let LogLayer { log, server } = self.layer.clone();
-        let what = format!("{} {}{}", request.method(), server.trim_end_matches('/'), request.uri());
+        let what = format!(
+            "{} {}{}",
+            request.method(),
+            server.trim_end_matches('/'),
+            request.uri()
+        );
         log.headers(HEADERS, "request", request.headers());
         let asked = Instant::now();
         let answer = self.inner.call(request);
@@ -173,7 +205,9 @@ where
             let took = asked.elapsed().as_millis();
             match &answer {
                 Ok(answer) => {
-                    log.say(REQUESTS, || format!("{what} {} in {took} ms", answer.status()));
+                    log.say(REQUESTS, || {
+                        format!("{what} {} in {took} ms", answer.status())
+                    });
                     log.headers(BODIES, "answer", answer.headers());
                 }
                 Err(why) => log.say(REQUESTS, || format!("{what} failed after {took} ms: {why}")),
@@ -196,7 +230,9 @@ mod tests {
     fn lines(level: u8, write: impl FnOnce(&Log)) -> Vec<String> {
         let lines = Arc::new(Mutex::new(Vec::new()));
         let kept = Arc::clone(&lines);
-        write(&Log::new(level, move |line| kept.lock().unwrap().push(line.to_owned())));
+        write(&Log::new(level, move |line| {
+            kept.lock().unwrap().push(line.to_owned())
+        }));
         lines.lock().unwrap().clone()
     }
 
@@ -205,27 +241,39 @@ mod tests {
         let pod = r#"{"kind":"Pod","metadata":{"name":"db-0","annotations":
             {"kubectl.kubernetes.io/last-applied-configuration":"hunter2"}},
             "spec":{"containers":[{"name":"mariadb","env":[{"name":"MARIADB_ROOT_PASSWORD","value":"hunter2"}]}]}}"#;
-        let secret = r#"{"kind":"Secret","metadata":{"name":"root"},"data":{"password":"hunter2"}}"#;
+        let secret =
+            r#"{"kind":"Secret","metadata":{"name":"root"},"data":{"password":"hunter2"}}"#;
         let list = format!(r#"{{"kind":"SecretList","items":[{secret}]}}"#);
         let inside = format!(r#"{{"kind":"List","items":[{secret}]}}"#);
         for body in [pod, secret, &list, &inside, "password=hunter2"] {
             let shown = shown(body);
-            assert!(shown.contains("not shown") && !shown.contains("hunter2"), "{shown}");
+            assert!(
+                shown.contains("not shown") && !shown.contains("hunter2"),
+                "{shown}"
+            );
         }
         assert!(shown(pod).contains(r#""name":"db-0""#));
     }
 
     #[test]
     fn changes_are_logged_at_any_level_but_only_on_request() {
-        let pod =
-            serde_json::json!({"kind": "Pod", "spec": {"containers": [{"env": [{"name": "PASSWORD", "value": "hunter2"}]}]}});
+        let pod = serde_json::json!({"kind": "Pod", "spec": {"containers": [{"env": [{"name": "PASSWORD", "value": "hunter2"}]}]}});
         let told = |changes: bool| {
-            lines(0, |log| log.clone().with_changes(changes).change("POST", "/api/v1/namespaces/shop/pods?", &pod))
+            lines(0, |log| {
+                log.clone().with_changes(changes).change(
+                    "POST",
+                    "/api/v1/namespaces/shop/pods?",
+                    &pod,
+                )
+            })
         };
         assert!(told(false).is_empty());
         let told = told(true);
         assert_eq!(told[0], "POST /api/v1/namespaces/shop/pods?");
-        assert!(told[1].contains("PASSWORD") && !told[1].contains("hunter2"), "{told:?}");
+        assert!(
+            told[1].contains("PASSWORD") && !told[1].contains("hunter2"),
+            "{told:?}"
+        );
     }
 
     #[test]
@@ -234,7 +282,13 @@ mod tests {
         headers.insert(header::AUTHORIZATION, "Bearer hunter2".parse().unwrap());
         headers.insert(header::ACCEPT, "application/json".parse().unwrap());
         let told = lines(HEADERS, |log| log.headers(HEADERS, "request", &headers));
-        assert_eq!(told, ["  request authorization: (not shown)", "  request accept: application/json"]);
+        assert_eq!(
+            told,
+            [
+                "  request authorization: (not shown)",
+                "  request accept: application/json"
+            ]
+        );
     }
 
     #[test]
@@ -242,7 +296,10 @@ mod tests {
         let body = format!(r#"{{"kind":"{}"}}"#, "é".repeat(CUT));
         assert!(lines(7, |log| log.body(&body)).is_empty());
         let cut = lines(8, |log| log.body(&body)).concat();
-        assert!(cut.len() < 1200 && cut.ends_with(" [truncated: 2059 bytes in total, see -v=9]"), "{cut}");
+        assert!(
+            cut.len() < 1200 && cut.ends_with(" [truncated: 2059 bytes in total, see -v=9]"),
+            "{cut}"
+        );
         assert_eq!(lines(9, |log| log.body(&body)), [format!("  body: {body}")]);
         assert!(lines(0, |log| log.body(&body)).is_empty());
     }

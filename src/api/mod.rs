@@ -94,7 +94,11 @@ impl PodRef {
     /// The container that runs the server of one ordinal.
     #[must_use]
     pub fn of(set: &StatefulSet, ordinal: Ordinal) -> Self {
-        Self { namespace: set.namespace.clone(), name: ordinal.pod(&set.name), container: set.layout.container.clone() }
+        Self {
+            namespace: set.namespace.clone(),
+            name: ordinal.pod(&set.name),
+            container: set.layout.container.clone(),
+        }
     }
 }
 
@@ -114,11 +118,23 @@ struct ApiRequest<'a> {
 impl ApiRequest<'_> {
     /// The permission that it requires, as in `kubectl auth can-i VERB RESOURCE`.
     fn permission(&self) -> String {
-        let api_group = self.group.strip_prefix("/apis/").and_then(|group| group.split('/').next());
-        let resource = api_group.map_or_else(|| self.resource.to_owned(), |group| format!("{}.{group}", self.resource));
+        let api_group = self
+            .group
+            .strip_prefix("/apis/")
+            .and_then(|group| group.split('/').next());
+        let resource = api_group.map_or_else(
+            || self.resource.to_owned(),
+            |group| format!("{}.{group}", self.resource),
+        );
         let place = match self.namespace {
             Some(namespace) => format!(" in namespace {namespace}"),
-            None if matches!(self.resource, "nodes" | "persistentvolumes" | "storageclasses" | "/apis") => String::new(),
+            None if matches!(
+                self.resource,
+                "nodes" | "persistentvolumes" | "storageclasses" | "/apis"
+            ) =>
+            {
+                String::new()
+            }
             None => " in all namespaces".to_owned(),
         };
         format!("{} {resource}{place}", self.verb)
@@ -128,7 +144,11 @@ impl ApiRequest<'_> {
     fn path(&self) -> Result<String, Trouble> {
         // Names reach the path as they are; a name with a slash would request something else.
         for name in [self.namespace, self.name].into_iter().flatten() {
-            let proper = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.' | b':');
+            let proper = |byte: u8| {
+                byte.is_ascii_lowercase()
+                    || byte.is_ascii_digit()
+                    || matches!(byte, b'-' | b'.' | b':')
+            };
             if name.is_empty() || !name.bytes().all(proper) {
                 return Err(Trouble::bad_name(self, name));
             }
@@ -151,13 +171,19 @@ impl Api {
     /// The same connection, with a password for the database servers that it reaches.
     #[must_use]
     pub fn with_password(self, password: Password) -> Self {
-        Self { password: Some(Arc::new(password)), ..self }
+        Self {
+            password: Some(Arc::new(password)),
+            ..self
+        }
     }
 
     /// The same connection, for a server whose account needs no password.
     #[must_use]
     pub fn without_password(&self) -> Self {
-        Self { password: None, ..self.clone() }
+        Self {
+            password: None,
+            ..self.clone()
+        }
     }
 
     /// The password that the user has named.
@@ -175,7 +201,10 @@ impl Api {
     /// The same connection, which shows every request that changes something.
     #[must_use]
     pub fn showing_changes(self, changes: bool) -> Self {
-        Self { log: self.log.clone().with_changes(changes), ..self }
+        Self {
+            log: self.log.clone().with_changes(changes),
+            ..self
+        }
     }
 
     /// Renews what is about to expire before a deadline starts: a login may take longer than a request. A failure shows in
@@ -194,17 +223,25 @@ impl Api {
         if trouble.code != Some(401) {
             return Ok(false);
         }
-        self.link.replaced(used).await.map_err(|plugin| Trouble::no_credential(ask, &plugin))
+        self.link
+            .replaced(used)
+            .await
+            .map_err(|plugin| Trouble::no_credential(ask, &plugin))
     }
 
     /// One GET of one object.
     async fn get<T: DeserializeOwned>(&self, ask: &ApiRequest<'_>) -> Result<T, Trouble> {
-        let request = Request::new(ask.path()?).get(ask.name.unwrap_or_default(), &GetParams::default());
+        let request =
+            Request::new(ask.path()?).get(ask.name.unwrap_or_default(), &GetParams::default());
         self.ask(ask, request).await
     }
 
     /// One GET of one page of a list.
-    async fn page<T: DeserializeOwned>(&self, ask: &ApiRequest<'_>, params: &ListParams) -> Result<T, Trouble> {
+    async fn page<T: DeserializeOwned>(
+        &self,
+        ask: &ApiRequest<'_>,
+        params: &ListParams,
+    ) -> Result<T, Trouble> {
         let request = Request::new(ask.path()?).list(params);
         self.ask(ask, request).await
     }
@@ -216,7 +253,8 @@ impl Api {
     ) -> Result<T, Trouble> {
         let text = self.text(ask, request).await?;
         self.log.body(&text);
-        serde_json::from_str(&text).map_err(|problem| Trouble::unreadable(ask, &self.server, &problem))
+        serde_json::from_str(&text)
+            .map_err(|problem| Trouble::unreadable(ask, &self.server, &problem))
     }
 
     /// The body of the response. It is not logged here: the log of a server may contain secrets.
@@ -225,28 +263,43 @@ impl Api {
         ask: &ApiRequest<'_>,
         request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
     ) -> Result<String, Trouble> {
-        let request = request.map_err(|problem| Trouble::from_kube(ask, &self.server, kube::Error::BuildRequest(problem)))?;
+        let request = request.map_err(|problem| {
+            Trouble::from_kube(ask, &self.server, kube::Error::BuildRequest(problem))
+        })?;
         let current = self.link.current().await;
         let answer = self.repeated(ask, &current.client, &request).await;
         if let Err(trouble) = &answer
             && self.has_another_credential(ask, &current, trouble).await?
         {
-            return self.repeated(ask, &self.link.current().await.client, &request).await;
+            return self
+                .repeated(ask, &self.link.current().await.client, &request)
+                .await;
         }
         answer
     }
 
     /// Repeats a read as long as the API server requests that and the time limit of a request allows it. A write is sent once: its caller
     /// must check the result before it sends another one.
-    async fn repeated(&self, ask: &ApiRequest<'_>, client: &Client, request: &http::Request<Vec<u8>>) -> Result<String, Trouble> {
-        let limit = self.request_timeout.map(|limit| (limit, Instant::now() + limit));
+    async fn repeated(
+        &self,
+        ask: &ApiRequest<'_>,
+        client: &Client,
+        request: &http::Request<Vec<u8>>,
+    ) -> Result<String, Trouble> {
+        let limit = self
+            .request_timeout
+            .map(|limit| (limit, Instant::now() + limit));
         let (mut refused, mut repeats) = (None, 0);
         loop {
             let answer = self.once(ask, client, request.clone());
             let answer = match limit {
                 Some((limit, end)) => match timeout_at(end, answer).await {
                     Ok(answer) => answer,
-                    Err(_) => return Err(refused.unwrap_or_else(|| Trouble::timed_out(ask, &self.server, limit))),
+                    Err(_) => {
+                        return Err(
+                            refused.unwrap_or_else(|| Trouble::timed_out(ask, &self.server, limit))
+                        );
+                    }
                 },
                 None => answer.await,
             };
@@ -254,8 +307,11 @@ impl Api {
                 Ok(text) => return Ok(text),
                 Err(refusal) => refusal,
             };
-            let in_time = |pause: &Duration| limit.is_none_or(|(_, end)| Instant::now() + *pause < end);
-            let Some(pause) = again.filter(in_time).filter(|_| request.method() == http::Method::GET && repeats < MOST_REPEATS)
+            let in_time =
+                |pause: &Duration| limit.is_none_or(|(_, end)| Instant::now() + *pause < end);
+            let Some(pause) = again
+                .filter(in_time)
+                .filter(|_| request.method() == http::Method::GET && repeats < MOST_REPEATS)
             else {
                 return Err(trouble);
             };
@@ -274,8 +330,16 @@ impl Api {
         let failed = |problem| (Trouble::from_kube(ask, &self.server, problem), None);
         let answer = client.send(request.map(Body::from)).await.map_err(failed)?;
         let status = answer.status();
-        let again = answer.headers().get(http::header::RETRY_AFTER).and_then(|after| after.to_str().ok()?.parse().ok());
-        let body = answer.into_body().collect().await.map_err(failed)?.to_bytes();
+        let again = answer
+            .headers()
+            .get(http::header::RETRY_AFTER)
+            .and_then(|after| after.to_str().ok()?.parse().ok());
+        let body = answer
+            .into_body()
+            .collect()
+            .await
+            .map_err(failed)?
+            .to_bytes();
         if status.is_client_error() || status.is_server_error() {
             let trouble = Trouble::answered(ask, &self.server, status.as_u16(), &words(&body));
             let asks = status == http::StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
@@ -288,6 +352,11 @@ impl Api {
 /// The message of an error: that of a `Status`, or the text of a proxy.
 fn words(body: &[u8]) -> String {
     let status: Option<serde_json::Value> = serde_json::from_slice(body).ok();
-    let message = status.as_ref().and_then(|status| status["message"].as_str());
-    message.map_or_else(|| String::from_utf8_lossy(body).trim().to_owned(), str::to_owned)
+    let message = status
+        .as_ref()
+        .and_then(|status| status["message"].as_str());
+    message.map_or_else(
+        || String::from_utf8_lossy(body).trim().to_owned(),
+        str::to_owned,
+    )
 }

@@ -19,8 +19,9 @@ use super::{Api, ApiRequest, access};
 /// More names than a user reads; one page, so one request.
 const MOST: u32 = 500;
 /// Requests only the metadata of the objects.
-const NAMES_ONLY: HeaderValue =
-    HeaderValue::from_static("application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json");
+const NAMES_ONLY: HeaderValue = HeaderValue::from_static(
+    "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json",
+);
 
 /// The names in the kubeconfig files in use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,7 +44,11 @@ pub fn kubeconfig(
     Ok(KubeconfigNames {
         contexts: read.contexts.into_iter().map(|entry| entry.name).collect(),
         clusters: read.clusters.into_iter().map(|entry| entry.name).collect(),
-        users: read.auth_infos.into_iter().map(|entry| entry.name).collect(),
+        users: read
+            .auth_infos
+            .into_iter()
+            .map(|entry| entry.name)
+            .collect(),
     })
 }
 
@@ -68,7 +73,13 @@ pub async fn nodes(api: &Api) -> Result<Vec<String>, Failure> {
 /// # Errors
 /// No response; a missing permission; the operator's kinds are not installed.
 pub async fn mariadbs(api: &Api, namespace: &str) -> Result<Vec<String>, Failure> {
-    Ok(names(api, "/apis/k8s.mariadb.com/v1alpha1", "mariadbs", Scope::Namespace(namespace)).await?)
+    Ok(names(
+        api,
+        "/apis/k8s.mariadb.com/v1alpha1",
+        "mariadbs",
+        Scope::Namespace(namespace),
+    )
+    .await?)
 }
 
 #[derive(Deserialize)]
@@ -76,12 +87,28 @@ struct NameList {
     items: Option<Vec<Named>>,
 }
 
-async fn names(api: &Api, group: &'static str, resource: &'static str, scope: Scope<'_>) -> Result<Vec<String>, Trouble> {
-    let ask = ApiRequest { verb: "list", group, resource, namespace: scope.namespace(), name: None };
+async fn names(
+    api: &Api,
+    group: &'static str,
+    resource: &'static str,
+    scope: Scope<'_>,
+) -> Result<Vec<String>, Trouble> {
+    let ask = ApiRequest {
+        verb: "list",
+        group,
+        resource,
+        namespace: scope.namespace(),
+        name: None,
+    };
     let mut request = Request::new(ask.path()?).list(&ListParams::default().limit(MOST));
     if let Ok(request) = &mut request {
         request.headers_mut().insert(ACCEPT, NAMES_ONLY);
     }
     let list: NameList = api.ask(&ask, request).await?;
-    Ok(list.items.unwrap_or_default().iter().map(|object| object.name().to_owned()).collect())
+    Ok(list
+        .items
+        .unwrap_or_default()
+        .iter()
+        .map(|object| object.name().to_owned())
+        .collect())
 }

@@ -48,7 +48,9 @@ pub struct OwnScope(Option<String>);
 impl OwnScope {
     #[must_use]
     pub fn get(&self) -> Scope<'_> {
-        self.0.as_deref().map_or(Scope::AllNamespaces, Scope::Namespace)
+        self.0
+            .as_deref()
+            .map_or(Scope::AllNamespaces, Scope::Namespace)
     }
 }
 
@@ -102,7 +104,10 @@ impl BackupOwner {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Pods<'a> {
     /// Pods `SET-N` of these ordinals: can be requested before the StatefulSet is known.
-    Ordinals { set: &'a str, ordinals: std::ops::Range<u32> },
+    Ordinals {
+        set: &'a str,
+        ordinals: std::ops::Range<u32>,
+    },
     /// Every pod that belongs to some StatefulSet.
     OfAnySet,
     /// A label selector.
@@ -113,7 +118,10 @@ impl Pods<'_> {
     pub(super) fn selector(&self) -> String {
         match self {
             Self::Ordinals { set, ordinals } => {
-                let names: Vec<String> = ordinals.clone().map(|ordinal| Ordinal(ordinal).pod(set)).collect();
+                let names: Vec<String> = ordinals
+                    .clone()
+                    .map(|ordinal| Ordinal(ordinal).pod(set))
+                    .collect();
                 format!("{POD_NAME_LABEL} in ({})", names.join(","))
             }
             Self::OfAnySet => POD_NAME_LABEL.to_owned(),
@@ -126,11 +134,21 @@ impl Pods<'_> {
 ///
 /// # Errors
 /// [`Kind::NotFound`]; also if the StatefulSet of this name does not run MariaDB; no response.
-pub async fn get_stateful_set(api: &Api, namespace: &str, name: &str) -> Result<StatefulSet, Failure> {
-    let ask = ApiRequest { name: Some(name), ..stateful_sets("get", Scope::Namespace(namespace)) };
+pub async fn get_stateful_set(
+    api: &Api,
+    namespace: &str,
+    name: &str,
+) -> Result<StatefulSet, Failure> {
+    let ask = ApiRequest {
+        name: Some(name),
+        ..stateful_sets("get", Scope::Namespace(namespace))
+    };
     let found: raw::StatefulSet = api.get(&ask).await.map_err(|trouble| match trouble.kind {
-        Kind::NotFound => Failure::new(Kind::NotFound, format!("there is no StatefulSet {name} in namespace {namespace}"))
-            .hint("`kubectl mariadb status -A` shows every cluster you may see"),
+        Kind::NotFound => Failure::new(
+            Kind::NotFound,
+            format!("there is no StatefulSet {name} in namespace {namespace}"),
+        )
+        .hint("`kubectl mariadb status -A` shows every cluster you may see"),
         _ => trouble.into(),
     })?;
     found.into_model().ok_or_else(|| {
@@ -143,8 +161,15 @@ pub async fn get_stateful_set(api: &Api, namespace: &str, name: &str) -> Result<
 ///
 /// # Errors
 /// No response; the StatefulSet does not exist any more.
-pub async fn get_whole_stateful_set(api: &Api, namespace: &str, name: &str) -> Result<serde_json::Value, Failure> {
-    let ask = ApiRequest { name: Some(name), ..stateful_sets("get", Scope::Namespace(namespace)) };
+pub async fn get_whole_stateful_set(
+    api: &Api,
+    namespace: &str,
+    name: &str,
+) -> Result<serde_json::Value, Failure> {
+    let ask = ApiRequest {
+        name: Some(name),
+        ..stateful_sets("get", Scope::Namespace(namespace))
+    };
     Ok(api.get(&ask).await?)
 }
 
@@ -152,48 +177,89 @@ pub async fn get_whole_stateful_set(api: &Api, namespace: &str, name: &str) -> R
 ///
 /// # Errors
 /// No response; a missing permission to list.
-pub async fn list_stateful_sets(api: &Api, scope: Scope<'_>, selector: Option<&str>) -> Result<Vec<StatefulSet>, Failure> {
-    let params = ListParams { label_selector: selector.map(str::to_owned), ..ListParams::default() };
+pub async fn list_stateful_sets(
+    api: &Api,
+    scope: Scope<'_>,
+    selector: Option<&str>,
+) -> Result<Vec<StatefulSet>, Failure> {
+    let params = ListParams {
+        label_selector: selector.map(str::to_owned),
+        ..ListParams::default()
+    };
     let found: Vec<raw::StatefulSet> = list(api, &stateful_sets("list", scope), params).await?;
-    let mut sets: Vec<StatefulSet> = found.into_iter().filter_map(raw::StatefulSet::into_model).collect();
+    let mut sets: Vec<StatefulSet> = found
+        .into_iter()
+        .filter_map(raw::StatefulSet::into_model)
+        .collect();
     sets.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
     Ok(sets)
 }
 
 const fn stateful_sets<'a>(verb: &'static str, scope: Scope<'a>) -> ApiRequest<'a> {
-    ApiRequest { verb, group: "/apis/apps/v1", resource: "statefulsets", namespace: scope.namespace(), name: None }
+    ApiRequest {
+        verb,
+        group: "/apis/apps/v1",
+        resource: "statefulsets",
+        namespace: scope.namespace(),
+        name: None,
+    }
 }
 
-pub(super) const fn listing<'a>(group: &'static str, resource: &'static str, scope: Scope<'a>) -> ApiRequest<'a> {
-    ApiRequest { verb: "list", group, resource, namespace: scope.namespace(), name: None }
+pub(super) const fn listing<'a>(
+    group: &'static str,
+    resource: &'static str,
+    scope: Scope<'a>,
+) -> ApiRequest<'a> {
+    ApiRequest {
+        verb: "list",
+        group,
+        resource,
+        namespace: scope.namespace(),
+        name: None,
+    }
 }
 
 /// Pods, by namespace.
 ///
 /// # Errors
 /// No response; a missing permission to list.
-pub async fn list_pods(api: &Api, scope: Scope<'_>, which: &Pods<'_>) -> Result<ByNamespace<OwnedPod>, Failure> {
+pub async fn list_pods(
+    api: &Api,
+    scope: Scope<'_>,
+    which: &Pods<'_>,
+) -> Result<ByNamespace<OwnedPod>, Failure> {
     let params = ListParams::default().labels(&which.selector());
     let found: Vec<raw::Pod> = list(api, &listing("/api/v1", "pods", scope), params).await?;
-    Ok(by_namespace(found.into_iter().filter_map(raw::Pod::into_model)))
+    Ok(by_namespace(
+        found.into_iter().filter_map(raw::Pod::into_model),
+    ))
 }
 
 /// PVCs, by namespace.
 pub async fn list_claims(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<Claim>> {
     let ask = listing("/api/v1", "persistentvolumeclaims", scope);
-    extras(list(api, &ask, ListParams::default()).await, raw::Claim::into_model)
+    extras(
+        list(api, &ask, ListParams::default()).await,
+        raw::Claim::into_model,
+    )
 }
 
 /// Services, by namespace.
 pub async fn list_services(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<Service>> {
     let ask = listing("/api/v1", "services", scope);
-    extras(list(api, &ask, ListParams::default()).await, raw::Service::into_model)
+    extras(
+        list(api, &ask, ListParams::default()).await,
+        raw::Service::into_model,
+    )
 }
 
 /// Endpoint slices that belong to a Service, by namespace.
 pub async fn list_endpoint_slices(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<EndpointSlice>> {
     let ask = listing("/apis/discovery.k8s.io/v1", "endpointslices", scope);
-    extras(list(api, &ask, ListParams::default()).await, raw::EndpointSlice::into_model)
+    extras(
+        list(api, &ask, ListParams::default()).await,
+        raw::EndpointSlice::into_model,
+    )
 }
 
 /// Reasons of events that are written without any problem. A kubelet's `Killing` is of the type Normal as well, and shows
@@ -227,7 +293,9 @@ pub async fn list_events(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<Event>
     let ask = listing("/api/v1", "events", scope);
     let found = list(api, &ask, ListParams::default().fields(&telling())).await;
     extras(found, raw::Event::into_model).map(|mut events| {
-        events.values_mut().for_each(|events| events.sort_by_key(|event| event.last));
+        events
+            .values_mut()
+            .for_each(|events| events.sort_by_key(|event| event.last));
         events
     })
 }
@@ -236,19 +304,36 @@ pub async fn list_events(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<Event>
 #[must_use]
 pub fn is_about(event: &Event, set: &StatefulSet) -> bool {
     let name = event.object.rsplit('/').next().unwrap_or_default();
-    name == set.name || Ordinal::of_pod(&set.name, name).is_some() || set.ordinal_of_claim(name).is_some()
+    name == set.name
+        || Ordinal::of_pod(&set.name, name).is_some()
+        || set.ordinal_of_claim(name).is_some()
 }
 
 /// Every node.
 pub async fn list_nodes(api: &Api) -> Fact<Vec<Node>> {
-    let found = list::<raw::Node>(api, &listing("/api/v1", "nodes", Scope::AllNamespaces), ListParams::default()).await;
-    Fact::from(found.map(|nodes| nodes.into_iter().map(raw::Node::into_model).collect()).map_err(Into::into))
+    let found = list::<raw::Node>(
+        api,
+        &listing("/api/v1", "nodes", Scope::AllNamespaces),
+        ListParams::default(),
+    )
+    .await;
+    Fact::from(
+        found
+            .map(|nodes| nodes.into_iter().map(raw::Node::into_model).collect())
+            .map_err(Into::into),
+    )
 }
 
 /// These nodes; one that is missing in the response does not exist any more.
 pub async fn get_nodes(api: &Api, names: impl IntoIterator<Item = &str>) -> Fact<Vec<Node>> {
     let gets = names.into_iter().map(|name| async move {
-        let ask = ApiRequest { verb: "get", group: "/api/v1", resource: "nodes", namespace: None, name: Some(name) };
+        let ask = ApiRequest {
+            verb: "get",
+            group: "/api/v1",
+            resource: "nodes",
+            namespace: None,
+            name: Some(name),
+        };
         api.get::<raw::Node>(&ask).await
     });
     let mut nodes = Vec::new();
@@ -263,9 +348,19 @@ pub async fn get_nodes(api: &Api, names: impl IntoIterator<Item = &str>) -> Fact
 }
 
 /// The `MariaDB` object of this name in a group of mariadb-operator; `None`: there is none, or the group is not served.
-pub async fn get_operator_view(api: &Api, group: ApiGroup, namespace: &str, name: &str) -> Fact<Option<OperatorView>> {
-    let ask =
-        ApiRequest { verb: "get", group: served(group), resource: "mariadbs", namespace: Some(namespace), name: Some(name) };
+pub async fn get_operator_view(
+    api: &Api,
+    group: ApiGroup,
+    namespace: &str,
+    name: &str,
+) -> Fact<Option<OperatorView>> {
+    let ask = ApiRequest {
+        verb: "get",
+        group: served(group),
+        resource: "mariadbs",
+        namespace: Some(namespace),
+        name: Some(name),
+    };
     match api.get::<raw::MariaDb>(&ask).await {
         Ok(found) => Fact::Known(Some(found.into_model(group))),
         Err(trouble) if trouble.kind == Kind::NotFound => Fact::Known(None),
@@ -274,8 +369,17 @@ pub async fn get_operator_view(api: &Api, group: ApiGroup, namespace: &str, name
 }
 
 /// The `MariaDB` objects of one group, by namespace; none, if the group is not served.
-pub async fn list_operator_views(api: &Api, group: ApiGroup, scope: Scope<'_>) -> Fact<ByNamespace<OperatorView>> {
-    let found = list(api, &listing(served(group), "mariadbs", scope), ListParams::default()).await;
+pub async fn list_operator_views(
+    api: &Api,
+    group: ApiGroup,
+    scope: Scope<'_>,
+) -> Fact<ByNamespace<OperatorView>> {
+    let found = list(
+        api,
+        &listing(served(group), "mariadbs", scope),
+        ListParams::default(),
+    )
+    .await;
     extras(if_served(found), |object: raw::MariaDb| {
         let view = object.into_model(group);
         Some((view.namespace.clone(), view))
@@ -289,14 +393,27 @@ pub async fn list_backups(
     kind: BackupKind,
     scope: Scope<'_>,
 ) -> Fact<ByNamespace<(String, OperatorBackup)>> {
-    let found = list(api, &listing(served(group), kind.resource(), scope), ListParams::default()).await;
-    extras(if_served(found), |object: raw::Backup| object.into_model(kind))
+    let found = list(
+        api,
+        &listing(served(group), kind.resource(), scope),
+        ListParams::default(),
+    )
+    .await;
+    extras(if_served(found), |object: raw::Backup| {
+        object.into_model(kind)
+    })
 }
 
 /// The jobs of backups, by namespace.
-pub async fn list_backup_runs(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<(BackupOwner, BackupRun)>> {
+pub async fn list_backup_runs(
+    api: &Api,
+    scope: Scope<'_>,
+) -> Fact<ByNamespace<(BackupOwner, BackupRun)>> {
     let ask = listing("/apis/batch/v1", "jobs", scope);
-    extras(list(api, &ask, ListParams::default()).await, raw::Job::into_model)
+    extras(
+        list(api, &ask, ListParams::default()).await,
+        raw::Job::into_model,
+    )
 }
 
 /// The path of a group of mariadb-operator. None has ever served another version.
@@ -325,7 +442,11 @@ pub(super) async fn extra_list<R: DeserializeOwned, T>(
     convert: impl Fn(R) -> T,
 ) -> Fact<Vec<T>> {
     let found = list::<R>(api, ask, ListParams::default().labels(label)).await;
-    Fact::from(found.map(|found| found.into_iter().map(convert).collect()).map_err(Into::into))
+    Fact::from(
+        found
+            .map(|found| found.into_iter().map(convert).collect())
+            .map_err(Into::into),
+    )
 }
 
 pub(super) fn by_namespace<T>(found: impl Iterator<Item = (String, T)>) -> ByNamespace<T> {
@@ -336,8 +457,15 @@ pub(super) fn by_namespace<T>(found: impl Iterator<Item = (String, T)>) -> ByNam
     result
 }
 
-fn extras<R, T>(found: Result<Vec<R>, Trouble>, convert: impl Fn(R) -> Option<(String, T)>) -> Fact<ByNamespace<T>> {
-    Fact::from(found.map(|found| by_namespace(found.into_iter().filter_map(convert))).map_err(Into::into))
+fn extras<R, T>(
+    found: Result<Vec<R>, Trouble>,
+    convert: impl Fn(R) -> Option<(String, T)>,
+) -> Fact<ByNamespace<T>> {
+    Fact::from(
+        found
+            .map(|found| by_namespace(found.into_iter().filter_map(convert)))
+            .map_err(Into::into),
+    )
 }
 
 #[derive(Deserialize)]
@@ -358,14 +486,22 @@ pub(super) struct PageMetadata {
 }
 
 /// All pages of a list. If the continuation expires on the way (410), once again from the start.
-pub(super) async fn list<T: DeserializeOwned>(api: &Api, ask: &ApiRequest<'_>, params: ListParams) -> Result<Vec<T>, Trouble> {
+pub(super) async fn list<T: DeserializeOwned>(
+    api: &Api,
+    ask: &ApiRequest<'_>,
+    params: ListParams,
+) -> Result<Vec<T>, Trouble> {
     match pages(api, ask, params.clone()).await {
         Err(trouble) if trouble.code == Some(410) => pages(api, ask, params).await,
         result => result,
     }
 }
 
-async fn pages<T: DeserializeOwned>(api: &Api, ask: &ApiRequest<'_>, params: ListParams) -> Result<Vec<T>, Trouble> {
+async fn pages<T: DeserializeOwned>(
+    api: &Api,
+    ask: &ApiRequest<'_>,
+    params: ListParams,
+) -> Result<Vec<T>, Trouble> {
     let mut params = params.limit(PAGE);
     let mut items = Vec::new();
     loop {
@@ -383,7 +519,13 @@ async fn pages<T: DeserializeOwned>(api: &Api, ask: &ApiRequest<'_>, params: Lis
 /// # Errors
 /// No response; a missing permission.
 pub async fn get_pod(api: &Api, namespace: &str, name: &str) -> Result<Option<Pod>, Failure> {
-    let ask = ApiRequest { verb: "get", group: "/api/v1", resource: "pods", namespace: Some(namespace), name: Some(name) };
+    let ask = ApiRequest {
+        verb: "get",
+        group: "/api/v1",
+        resource: "pods",
+        namespace: Some(namespace),
+        name: Some(name),
+    };
     match api.get::<raw::Pod>(&ask).await {
         Ok(pod) => Ok(pod.into_model().map(|(_, owned)| owned.pod)),
         Err(trouble) if trouble.kind == Kind::NotFound => Ok(None),
@@ -395,7 +537,11 @@ pub async fn get_pod(api: &Api, namespace: &str, name: &str) -> Result<Option<Po
 ///
 /// # Errors
 /// No response; a missing permission to list.
-pub async fn list_config_maps(api: &Api, namespace: &str, selector: &str) -> Result<Vec<serde_json::Value>, Failure> {
+pub async fn list_config_maps(
+    api: &Api,
+    namespace: &str,
+    selector: &str,
+) -> Result<Vec<serde_json::Value>, Failure> {
     let ask = listing("/api/v1", "configmaps", Scope::Namespace(namespace));
     Ok(list(api, &ask, ListParams::default().labels(selector)).await?)
 }
@@ -404,6 +550,7 @@ pub async fn list_config_maps(api: &Api, namespace: &str, selector: &str) -> Res
 pub async fn list_journals(api: &Api, scope: Scope<'_>) -> Fact<Vec<serde_json::Value>> {
     let (key, value) = JOURNAL_LABEL;
     let params = ListParams::default().labels(&format!("{key}={value}"));
-    let found: Result<_, Trouble> = list(api, &listing("/api/v1", "configmaps", scope), params).await;
+    let found: Result<_, Trouble> =
+        list(api, &listing("/api/v1", "configmaps", scope), params).await;
     found.map_err(Why::from).into()
 }

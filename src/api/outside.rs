@@ -15,5 +15,6 @@ use super::proxy;
 pub fn client(server: &Uri, env: &BTreeMap<String, String>) -> Result<Client, Failure> {
     let mut config = Config::new(server.clone());
     config.proxy_url = proxy::choose(server, None, env)?;
-    Client::try_from(config).map_err(|problem| Failure::new(Kind::Other, format!("no client for {server}: {problem}")))
+    Client::try_from(config)
+        .map_err(|problem| Failure::new(Kind::Other, format!("no client for {server}: {problem}")))
 }

@@ -44,15 +44,23 @@ pub async fn log_end(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact
         tail_lines: Some(lines),
         limit_bytes: i64::try_from(MAX_LOG).ok(),
         previous: part == LogPart::Previous,
-        since_time: if let LogPart::Since(moment) = part { Some(moment) } else { None },
+        since_time: if let LogPart::Since(moment) = part {
+            Some(moment)
+        } else {
+            None
+        },
         ..LogParams::default()
     };
     let log = async {
         let request = Request::new(ask.path()?).logs(&pod.name, &params);
-        let request = request.map_err(|problem| Trouble::from_kube(&ask, &api.server, kube::Error::BuildRequest(problem)))?;
+        let request = request.map_err(|problem| {
+            Trouble::from_kube(&ask, &api.server, kube::Error::BuildRequest(problem))
+        })?;
         api.fresh_credential().await;
         let limit = api.request_timeout.unwrap_or(Duration::MAX);
-        timeout(limit, read(api, &ask, request)).await.map_err(|_| Trouble::timed_out(&ask, &api.server, limit))?
+        timeout(limit, read(api, &ask, request))
+            .await
+            .map_err(|_| Trouble::timed_out(&ask, &api.server, limit))?
     };
     match log.await {
         Ok(bytes) => printable(&String::from_utf8_lossy(&bytes)),
@@ -61,8 +69,18 @@ pub async fn log_end(api: &Api, pod: &PodRef, part: LogPart, lines: i64) -> Fact
 }
 
 /// `-v` does not print the response: the log of a server may contain secrets, and bytes that are not UTF-8.
-async fn read(api: &Api, ask: &ApiRequest<'_>, request: http::Request<Vec<u8>>) -> Result<Vec<u8>, Trouble> {
-    let body = api.link.current().await.client.request_stream(request).await;
+async fn read(
+    api: &Api,
+    ask: &ApiRequest<'_>,
+    request: http::Request<Vec<u8>>,
+) -> Result<Vec<u8>, Trouble> {
+    let body = api
+        .link
+        .current()
+        .await
+        .client
+        .request_stream(request)
+        .await;
     let body = body.map_err(|problem| Trouble::from_kube(ask, &api.server, problem))?;
     let mut bytes = Vec::new();
     let read = body.take(MAX_LOG).read_to_end(&mut bytes).await;
@@ -90,15 +108,28 @@ mod tests {
     #[test]
     fn a_log_has_no_control_characters() {
         let wild = "\u{1b}[31mred\u{1b}[0m \u{1b}]0;title\u{7}bell\u{7} back\u{8}\r\u{202e}over\u{9b}2J\nnext\ttab";
-        let Fact::Known(text) = printable(wild) else { panic!("no log") };
+        let Fact::Known(text) = printable(wild) else {
+            panic!("no log")
+        };
         assert_eq!(text.lines().count(), 2);
-        assert!(text.starts_with("red ") && text.ends_with("next tab"), "{text:?}");
-        assert!(text.chars().all(|c| c == '\n' || !(c.is_control() || is_invisible(c))), "{text:?}");
+        assert!(
+            text.starts_with("red ") && text.ends_with("next tab"),
+            "{text:?}"
+        );
+        assert!(
+            text.chars()
+                .all(|c| c == '\n' || !(c.is_control() || is_invisible(c))),
+            "{text:?}"
+        );
         assert!(!text.contains("title"), "{text:?}");
     }
 
     #[test]
     fn a_lost_log_is_no_log() {
-        assert!(printable("unable to retrieve container logs for containerd://0123").known().is_err());
+        assert!(
+            printable("unable to retrieve container logs for containerd://0123")
+                .known()
+                .is_err()
+        );
     }
 }

@@ -13,39 +13,72 @@ use crate::failure::{Failure, Kind};
 ///
 /// # Errors
 /// The address of the proxy is no URL, or has a scheme that is not supported.
-pub(super) fn choose(server: &Uri, configured: Option<&str>, env: &BTreeMap<String, String>) -> Result<Option<Uri>, Failure> {
+pub(super) fn choose(
+    server: &Uri,
+    configured: Option<&str>,
+    env: &BTreeMap<String, String>,
+) -> Result<Option<Uri>, Failure> {
     if let Some(text) = configured.filter(|text| !text.is_empty()) {
         // `proxy-url` applies to exactly this cluster, so `NO_PROXY` does not matter.
         return parse("proxy-url of the cluster in the kubeconfig", text).map(Some);
     }
-    let names = if server.scheme_str() == Some("http") { ["HTTP_PROXY", "http_proxy"] } else { ["HTTPS_PROXY", "https_proxy"] };
-    let Some((name, text)) = first_set(env, &names) else { return Ok(None) };
+    let names = if server.scheme_str() == Some("http") {
+        ["HTTP_PROXY", "http_proxy"]
+    } else {
+        ["HTTPS_PROXY", "https_proxy"]
+    };
+    let Some((name, text)) = first_set(env, &names) else {
+        return Ok(None);
+    };
     let excluded = first_set(env, &["NO_PROXY", "no_proxy"]).map_or("", |(_, list)| list);
-    if is_excluded(server, excluded) { Ok(None) } else { parse(name, text).map(Some) }
+    if is_excluded(server, excluded) {
+        Ok(None)
+    } else {
+        parse(name, text).map(Some)
+    }
 }
 
-fn first_set<'a>(env: &'a BTreeMap<String, String>, names: &[&'static str]) -> Option<(&'static str, &'a str)> {
-    names.iter().find_map(|name| env.get(*name).filter(|value| !value.is_empty()).map(|value| (*name, value.as_str())))
+fn first_set<'a>(
+    env: &'a BTreeMap<String, String>,
+    names: &[&'static str],
+) -> Option<(&'static str, &'a str)> {
+    names.iter().find_map(|name| {
+        env.get(*name)
+            .filter(|value| !value.is_empty())
+            .map(|value| (*name, value.as_str()))
+    })
 }
 
 fn parse(source: &str, text: &str) -> Result<Uri, Failure> {
-    let with_scheme = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
+    let with_scheme = if text.contains("://") {
+        text.to_owned()
+    } else {
+        format!("http://{text}")
+    };
     // For both, the proxy resolves names.
     let with_scheme = with_scheme.replacen("socks5h://", "socks5://", 1);
     let shown = without_password(text);
-    let uri: Uri = with_scheme
-        .parse()
-        .map_err(|problem| Failure::new(Kind::Usage, format!("the proxy {shown:?} ({source}) is no URL: {problem}")))?;
+    let uri: Uri = with_scheme.parse().map_err(|problem| {
+        Failure::new(
+            Kind::Usage,
+            format!("the proxy {shown:?} ({source}) is no URL: {problem}"),
+        )
+    })?;
     if matches!(uri.scheme_str(), Some("http" | "https" | "socks5")) && uri.host().is_some() {
         return Ok(uri);
     }
-    Err(Failure::new(Kind::Usage, format!("the proxy {shown:?} ({source}) is of a kind that is not supported"))
-        .hint("use a proxy whose URL begins with http://, https:// or socks5://"))
+    Err(Failure::new(
+        Kind::Usage,
+        format!("the proxy {shown:?} ({source}) is of a kind that is not supported"),
+    )
+    .hint("use a proxy whose URL begins with http://, https:// or socks5://"))
 }
 
 fn without_password(text: &str) -> String {
     match (text.find("://"), text.rfind('@')) {
-        (Some(scheme), Some(at)) if scheme + 3 <= at => format!("{}…{}", &text[..scheme + 3], &text[at..]),
+        (Some(scheme), Some(at)) if scheme + 3 <= at => {
+            format!("{}…{}", &text[..scheme + 3], &text[at..])
+        }
         (None, Some(at)) => format!("…{}", &text[at..]),
         _ => text.to_owned(),
     }
@@ -53,18 +86,32 @@ fn without_password(text: &str) -> String {
 
 /// Whether the list excludes `server` from the proxy. Loopback addresses are always excluded.
 fn is_excluded(server: &Uri, list: &str) -> bool {
-    let host =
-        server.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').trim_end_matches('.').to_lowercase();
-    let port = server.port_u16().unwrap_or(if server.scheme_str() == Some("http") { 80 } else { 443 });
+    let host = server
+        .host()
+        .unwrap_or_default()
+        .trim_start_matches('[')
+        .trim_end_matches(']')
+        .trim_end_matches('.')
+        .to_lowercase();
+    let port = server
+        .port_u16()
+        .unwrap_or(if server.scheme_str() == Some("http") {
+            80
+        } else {
+            443
+        });
     let address: Option<IpAddr> = host.parse().ok();
     if host == "localhost" || address.is_some_and(|address| address.is_loopback()) {
         return true;
     }
-    list.split(',').map(|item| item.trim().to_lowercase()).filter(|item| !item.is_empty()).any(|item| match address {
-        _ if item == "*" => true,
-        Some(address) => address_matches(address, port, &item),
-        None => name_matches(&host, port, &item),
-    })
+    list.split(',')
+        .map(|item| item.trim().to_lowercase())
+        .filter(|item| !item.is_empty())
+        .any(|item| match address {
+            _ if item == "*" => true,
+            Some(address) => address_matches(address, port, &item),
+            None => name_matches(&host, port, &item),
+        })
 }
 
 fn address_matches(address: IpAddr, port: u16, item: &str) -> bool {
@@ -76,7 +123,11 @@ fn address_matches(address: IpAddr, port: u16, item: &str) -> bool {
     }
     let (item, item_port) = split_port(item);
     item_port.is_none_or(|item_port| item_port == port)
-        && item.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok_and(|item| item == address)
+        && item
+            .trim_start_matches('[')
+            .trim_end_matches(']')
+            .parse::<IpAddr>()
+            .is_ok_and(|item| item == address)
 }
 
 fn in_network(address: IpAddr, network: IpAddr, bits: u32) -> bool {
@@ -94,10 +145,20 @@ fn name_matches(host: &str, port: u16, item: &str) -> bool {
     if item_port.is_some_and(|item_port| item_port != port) {
         return false;
     }
-    let item = item.strip_prefix('*').filter(|rest| rest.starts_with('.')).unwrap_or(item);
+    let item = item
+        .strip_prefix('*')
+        .filter(|rest| rest.starts_with('.'))
+        .unwrap_or(item);
     match item.strip_prefix('.') {
-        Some(domain) => host.strip_suffix(domain).is_some_and(|rest| rest.len() > 1 && rest.ends_with('.')),
-        None => host == item || host.strip_suffix(item).is_some_and(|rest| rest.ends_with('.')),
+        Some(domain) => host
+            .strip_suffix(domain)
+            .is_some_and(|rest| rest.len() > 1 && rest.ends_with('.')),
+        None => {
+            host == item
+                || host
+                    .strip_suffix(item)
+                    .is_some_and(|rest| rest.ends_with('.'))
+        }
     }
 }
 
@@ -116,7 +177,10 @@ mod tests {
     use super::*;
 
     fn env(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
-        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+        pairs
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect()
     }
 
     #[test]
@@ -146,7 +210,11 @@ mod tests {
             ("https://127.0.0.1:6443", "", true),
             ("https://localhost:6443", "", true),
         ] {
-            assert_eq!(is_excluded(&server.parse().unwrap(), list), excluded, "{server} {list:?}");
+            assert_eq!(
+                is_excluded(&server.parse().unwrap(), list),
+                excluded,
+                "{server} {list:?}"
+            );
         }
     }
 
@@ -154,7 +222,11 @@ mod tests {
     fn the_clusters_own_proxy_wins_then_the_environment_by_scheme() {
         let https: Uri = "https://k8s.example.com".parse().unwrap();
         let http: Uri = "http://k8s.example.com".parse().unwrap();
-        let both = env(&[("HTTPS_PROXY", "http://a:1"), ("http_proxy", "b:2"), ("NO_PROXY", "other.com,")]);
+        let both = env(&[
+            ("HTTPS_PROXY", "http://a:1"),
+            ("http_proxy", "b:2"),
+            ("NO_PROXY", "other.com,"),
+        ]);
         let chosen = |server: &Uri, own, env: &BTreeMap<String, String>| {
             choose(server, own, env).map(|proxy| proxy.map(|proxy| proxy.to_string()))
         };
@@ -163,7 +235,10 @@ mod tests {
         assert_eq!(chosen(&https, None, &env(&[])), Ok(None));
         let off = env(&[("HTTPS_PROXY", "http://a:1"), ("NO_PROXY", "*")]);
         assert_eq!(chosen(&https, None, &off), Ok(None));
-        assert_eq!(chosen(&https, Some("socks5h://c:3"), &off), Ok(Some("socks5://c:3/".into())));
+        assert_eq!(
+            chosen(&https, Some("socks5h://c:3"), &off),
+            Ok(Some("socks5://c:3/".into()))
+        );
         let refused = chosen(&https, Some("ftp://user:secret@d"), &off).unwrap_err();
         assert_eq!(refused.kind, Kind::Usage);
         assert!(!refused.message.contains("secret"), "{refused}");

@@ -62,8 +62,15 @@ struct OwnerReference {
 
 impl Metadata {
     fn take_controller(&mut self) -> Option<model::Owner> {
-        let owner = std::mem::take(&mut self.owner_references).into_iter().find(|owner| owner.controller)?;
-        Some(model::Owner { api_version: owner.api_version, kind: owner.kind, name: owner.name, uid: owner.uid })
+        let owner = std::mem::take(&mut self.owner_references)
+            .into_iter()
+            .find(|owner| owner.controller)?;
+        Some(model::Owner {
+            api_version: owner.api_version,
+            kind: owner.kind,
+            name: owner.name,
+            uid: owner.uid,
+        })
     }
 }
 
@@ -146,17 +153,32 @@ struct StatefulSetStatus {
 impl StatefulSet {
     /// `None`: it does not run MariaDB.
     pub(super) fn into_model(self) -> Option<model::StatefulSet> {
-        let Self { mut metadata, spec, status } = self;
-        let claim_templates: Vec<String> = spec.volume_claim_templates.iter().map(|claim| claim.name().to_owned()).collect();
+        let Self {
+            mut metadata,
+            spec,
+            status,
+        } = self;
+        let claim_templates: Vec<String> = spec
+            .volume_claim_templates
+            .iter()
+            .map(|claim| claim.name().to_owned())
+            .collect();
         let layout = layout::resolve(&spec.template, &claim_templates, &metadata.labels)?;
-        let omits =
-            model::Omits { ordinals: spec.ordinals.is_none(), rolling_update: spec.update_strategy.rolling_update.is_none() };
+        let omits = model::Omits {
+            ordinals: spec.ordinals.is_none(),
+            rolling_update: spec.update_strategy.rolling_update.is_none(),
+        };
         let rolling = spec.update_strategy.rolling_update.unwrap_or_default();
-        let max_unavailable = rolling.max_unavailable.map(|most| most.as_str().map_or_else(|| most.to_string(), str::to_owned));
+        let max_unavailable = rolling.max_unavailable.map(|most| {
+            most.as_str()
+                .map_or_else(|| most.to_string(), str::to_owned)
+        });
         let update_strategy = if spec.update_strategy.r#type == "OnDelete" {
             model::UpdateStrategy::OnDelete
         } else {
-            model::UpdateStrategy::RollingUpdate { partition: rolling.partition }
+            model::UpdateStrategy::RollingUpdate {
+                partition: rolling.partition,
+            }
         };
         let parallel = spec.pod_management_policy == "Parallel";
         Some(model::StatefulSet {
@@ -177,9 +199,15 @@ impl StatefulSet {
             update_strategy,
             max_unavailable,
             omits,
-            pod_management: if parallel { model::PodManagement::Parallel } else { model::PodManagement::OrderedReady },
-            deletes_claims_when_scaled: spec.persistent_volume_claim_retention_policy.when_scaled == "Delete",
-            deletes_claims_when_deleted: spec.persistent_volume_claim_retention_policy.when_deleted == "Delete",
+            pod_management: if parallel {
+                model::PodManagement::Parallel
+            } else {
+                model::PodManagement::OrderedReady
+            },
+            deletes_claims_when_scaled: spec.persistent_volume_claim_retention_policy.when_scaled
+                == "Delete",
+            deletes_claims_when_deleted: spec.persistent_volume_claim_retention_policy.when_deleted
+                == "Delete",
             service_name: spec.service_name,
             selector: spec.selector.match_labels,
             claim_templates,
@@ -214,8 +242,15 @@ struct ClaimStatus {
 
 impl Claim {
     pub(super) fn into_model(self) -> Option<(String, model::Claim)> {
-        let Self { metadata, spec, mut status } = self;
-        let pod = metadata.owner_references.iter().find(|owner| owner.kind == "Pod");
+        let Self {
+            metadata,
+            spec,
+            mut status,
+        } = self;
+        let pod = metadata
+            .owner_references
+            .iter()
+            .find(|owner| owner.kind == "Pod");
         let claim = model::Claim {
             name: metadata.name,
             uid: metadata.uid,
@@ -277,26 +312,44 @@ pub(super) struct Condition {
 impl Condition {
     /// `reason: message`, or the one of them that exists.
     pub(super) fn words(&self) -> String {
-        let said = [self.reason.as_str(), self.message.as_str()].into_iter().filter(|text| !text.is_empty());
+        let said = [self.reason.as_str(), self.message.as_str()]
+            .into_iter()
+            .filter(|text| !text.is_empty());
         said.collect::<Vec<_>>().join(": ")
     }
 }
 
 impl Node {
     pub(super) fn into_model(self) -> model::Node {
-        let ready = self.status.conditions.iter().find(|condition| condition.r#type == "Ready");
+        let ready = self
+            .status
+            .conditions
+            .iter()
+            .find(|condition| condition.r#type == "Ready");
         let ready = match ready.map(|condition| (condition.status.as_str(), condition)) {
             Some(("True", _)) => model::NodeReady::Yes,
             Some(("False", condition)) => model::NodeReady::No(condition.words()),
-            Some((_, condition)) => model::NodeReady::Unresponsive { since: condition.last_transition_time },
+            Some((_, condition)) => model::NodeReady::Unresponsive {
+                since: condition.last_transition_time,
+            },
             None => model::NodeReady::Unresponsive { since: None },
         };
-        let taints = self.spec.taints.iter().map(|taint| match taint.value.as_str() {
-            "" => format!("{}:{}", taint.key, taint.effect),
-            value => format!("{}={value}:{}", taint.key, taint.effect),
-        });
+        let taints = self
+            .spec
+            .taints
+            .iter()
+            .map(|taint| match taint.value.as_str() {
+                "" => format!("{}:{}", taint.key, taint.effect),
+                value => format!("{}={value}:{}", taint.key, taint.effect),
+            });
         let zone = self.metadata.labels.get(model::ZONE).cloned();
-        model::Node { ready, zone, cordoned: self.spec.unschedulable, taints: taints.collect(), name: self.metadata.name }
+        model::Node {
+            ready,
+            zone,
+            cordoned: self.spec.unschedulable,
+            taints: taints.collect(),
+            name: self.metadata.name,
+        }
     }
 }
 
@@ -344,10 +397,18 @@ struct Ingress {
 
 impl Service {
     pub(super) fn into_model(self) -> Option<(String, model::Service)> {
-        let Self { metadata, spec, status } = self;
+        let Self {
+            metadata,
+            spec,
+            status,
+        } = self;
         let headless = spec.cluster_ip == "None";
         let cluster = spec.cluster_ips.into_iter().filter(|_| !headless);
-        let balancer = status.load_balancer.ingress.into_iter().flat_map(|ingress| [ingress.ip, ingress.hostname]);
+        let balancer = status
+            .load_balancer
+            .ingress
+            .into_iter()
+            .flat_map(|ingress| [ingress.ip, ingress.hostname]);
         let label = |name: &str| metadata.labels.get(name).map(String::as_str);
         let gitops = GitOps::of(label, metadata.annotations.argo.as_deref());
         let service = model::Service {
@@ -355,7 +416,10 @@ impl Service {
             headless,
             selector: spec.selector,
             publishes_not_ready: spec.publish_not_ready_addresses,
-            addresses: cluster.chain(spec.external_ips).chain(balancer.flatten()).collect(),
+            addresses: cluster
+                .chain(spec.external_ips)
+                .chain(balancer.flatten())
+                .collect(),
             external_name: spec.external_name.filter(|name| !name.is_empty()),
             gitops,
         };
@@ -402,10 +466,22 @@ impl EndpointSlice {
             let ready = endpoint.conditions.ready.unwrap_or(true);
             match endpoint.target_ref.filter(|target| target.kind == "Pod") {
                 Some(target) => drop(endpoints.insert(target.name, ready)),
-                None => addresses.extend(endpoint.addresses.into_iter().map(|address| (address, ready))),
+                None => addresses.extend(
+                    endpoint
+                        .addresses
+                        .into_iter()
+                        .map(|address| (address, ready)),
+                ),
             }
         }
-        Some((self.metadata.namespace, model::EndpointSlice { service, endpoints, addresses }))
+        Some((
+            self.metadata.namespace,
+            model::EndpointSlice {
+                service,
+                endpoints,
+                addresses,
+            },
+        ))
     }
 }
 
@@ -436,11 +512,20 @@ impl Event {
     pub(super) fn into_model(self) -> Option<(String, model::Event)> {
         let series = self.series.as_ref();
         let event = model::Event {
-            object: format!("{}/{}", self.involved_object.kind, self.involved_object.name),
+            object: format!(
+                "{}/{}",
+                self.involved_object.kind, self.involved_object.name
+            ),
             reason: self.reason,
             message: self.message,
-            count: series.and_then(|series| series.count).or(self.count).unwrap_or(1),
-            last: series.and_then(|series| series.last_observed_time).or(self.last_timestamp).or(self.event_time),
+            count: series
+                .and_then(|series| series.count)
+                .or(self.count)
+                .unwrap_or(1),
+            last: series
+                .and_then(|series| series.last_observed_time)
+                .or(self.last_timestamp)
+                .or(self.event_time),
         };
         Some((self.metadata.namespace, event))
     }

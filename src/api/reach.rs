@@ -34,7 +34,12 @@ pub struct Reach {
 impl Reach {
     #[must_use]
     pub fn new(api: &Api, clock: Clock) -> Self {
-        Self { api: api.clone(), clock, lost: watch::Sender::new(None), answered: Arc::default() }
+        Self {
+            api: api.clone(),
+            clock,
+            lost: watch::Sender::new(None),
+            answered: Arc::default(),
+        }
     }
 
     /// `None`: no problem is known.
@@ -61,7 +66,10 @@ impl Reach {
         while let Err(trouble) = self.ask().await {
             waited = true;
             self.lost.send_if_modified(|lost| {
-                let news = Lost { since: lost.as_ref().map_or(since, |lost| lost.since), why: trouble.message };
+                let news = Lost {
+                    since: lost.as_ref().map_or(since, |lost| lost.since),
+                    why: trouble.message,
+                };
                 let changed = lost.as_ref() != Some(&news);
                 *lost = Some(news);
                 changed
@@ -75,12 +83,22 @@ impl Reach {
 
     /// Any response of the API server counts, even an error; the response of a proxy does not.
     async fn ask(&self) -> Result<(), Trouble> {
-        let ask = ApiRequest { verb: "get", group: "/version", resource: "version", namespace: None, name: None };
+        let ask = ApiRequest {
+            verb: "get",
+            group: "/version",
+            resource: "version",
+            namespace: None,
+            name: None,
+        };
         let request = Request::new("").get("version", &GetParams::default());
-        let request =
-            request.map_err(|problem| Trouble::from_kube(&ask, &self.api.server, kube::Error::BuildRequest(problem)))?;
+        let request = request.map_err(|problem| {
+            Trouble::from_kube(&ask, &self.api.server, kube::Error::BuildRequest(problem))
+        })?;
         let client = self.api.link.current().await.client;
-        let limit = self.api.request_timeout.map_or(LIMIT, |limit| limit.min(LIMIT));
+        let limit = self
+            .api
+            .request_timeout
+            .map_or(LIMIT, |limit| limit.min(LIMIT));
         let answer = timeout(limit, client.request_text(request)).await;
         let answer = answer.map_err(|_| Trouble::timed_out(&ask, &self.api.server, limit))?;
         match answer.map_err(|problem| Trouble::from_kube(&ask, &self.api.server, problem)) {

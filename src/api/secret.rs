@@ -22,32 +22,54 @@ struct Secret {
 /// # Errors
 /// With all namespaces, the Secret cannot be found, because it is in one of them. The Secret does not exist, cannot be read, or has no
 /// such key or no password in it. The message never contains the password.
-pub async fn with_password(api: Api, key: Option<&SecretKey>, all_namespaces: bool) -> Result<Api, Failure> {
+pub async fn with_password(
+    api: Api,
+    key: Option<&SecretKey>,
+    all_namespaces: bool,
+) -> Result<Api, Failure> {
     let Some(key) = key else { return Ok(api) };
     if all_namespaces {
         let message = "--password-from names a Secret of one namespace, and cannot be used with -A";
         return Err(Failure::new(Kind::Usage, message));
     }
     let namespace = api.namespace().to_owned();
-    let ask =
-        ApiRequest { verb: "get", group: "/api/v1", resource: "secrets", namespace: Some(&namespace), name: Some(&key.name) };
+    let ask = ApiRequest {
+        verb: "get",
+        group: "/api/v1",
+        resource: "secrets",
+        namespace: Some(&namespace),
+        name: Some(&key.name),
+    };
     let secret: Secret = api.get(&ask).await.map_err(|trouble| match trouble.kind {
         Kind::NotFound => {
-            let message = format!("the Secret {} that --password-from names does not exist in namespace {namespace}", key.name);
-            Failure::new(Kind::NotFound, message).hint("`kubectl get secrets` lists them; -n names another namespace")
+            let message = format!(
+                "the Secret {} that --password-from names does not exist in namespace {namespace}",
+                key.name
+            );
+            Failure::new(Kind::NotFound, message)
+                .hint("`kubectl get secrets` lists them; -n names another namespace")
         }
         _ => trouble.into(),
     })?;
     let Some(encoded) = secret.data.get(&key.key) else {
         let keys: Vec<&str> = secret.data.keys().map(String::as_str).collect();
-        let has = if keys.is_empty() { "it is empty".to_owned() } else { format!("it has {}", keys.join(", ")) };
-        let message = format!("the Secret {} in namespace {namespace} has no key {}: {has}", key.name, key.key);
+        let has = if keys.is_empty() {
+            "it is empty".to_owned()
+        } else {
+            format!("it has {}", keys.join(", "))
+        };
+        let message = format!(
+            "the Secret {} in namespace {namespace} has no key {}: {has}",
+            key.name, key.key
+        );
         return Err(Failure::new(Kind::NotFound, message));
     };
     match read(encoded) {
         Some(password) => Ok(api.with_password(Password(password))),
         None => {
-            let message = format!("{key} in namespace {namespace} contains no password: it is empty, or not one line of text");
+            let message = format!(
+                "{key} in namespace {namespace} contains no password: it is empty, or not one line of text"
+            );
             Err(Failure::new(Kind::NotFound, message))
         }
     }
@@ -73,7 +95,11 @@ mod tests {
             ("\n", None),
             ("a\n--go\nb", None),
         ] {
-            assert_eq!(read(&STANDARD.encode(bytes)).as_deref(), expected, "{bytes:?}");
+            assert_eq!(
+                read(&STANDARD.encode(bytes)).as_deref(),
+                expected,
+                "{bytes:?}"
+            );
         }
         assert_eq!(read("not base64!"), None);
     }

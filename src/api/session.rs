@@ -47,12 +47,25 @@ impl ExecSession {
     ) -> Result<Self, Why> {
         api.fresh_credential().await;
         let opening = async {
-            let mut channel = ExecChannel::open(api, pod, argv).await.map_err(|refused| refused.why)?;
-            channel.send(preamble).await.map_err(|problem| Why::Failed(format!("the connection broke: {problem}")))?;
+            let mut channel = ExecChannel::open(api, pod, argv)
+                .await
+                .map_err(|refused| refused.why)?;
+            channel
+                .send(preamble)
+                .await
+                .map_err(|problem| Why::Failed(format!("the connection broke: {problem}")))?;
             Ok::<_, Why>(channel)
         };
-        let channel = timeout(limit, opening).await.map_err(|_| Why::TimedOut(limit))??;
-        Ok(Self { channel, sentinel: sentinel.to_owned(), stdout: Vec::new(), stderr: Vec::new(), out_of_step: false })
+        let channel = timeout(limit, opening)
+            .await
+            .map_err(|_| Why::TimedOut(limit))??;
+        Ok(Self {
+            channel,
+            sentinel: sentinel.to_owned(),
+            stdout: Vec::new(),
+            stderr: Vec::new(),
+            out_of_step: false,
+        })
     }
 
     /// Requests one sample: the output of the command up to its last line.
@@ -65,7 +78,9 @@ impl ExecSession {
         }
         // Also if this future is dropped before it has finished.
         self.out_of_step = true;
-        let sample = timeout(limit, self.exchange()).await.map_err(|_| Why::TimedOut(limit))??;
+        let sample = timeout(limit, self.exchange())
+            .await
+            .map_err(|_| Why::TimedOut(limit))??;
         self.out_of_step = false;
         Ok(sample)
     }
@@ -76,7 +91,10 @@ impl ExecSession {
     }
 
     async fn exchange(&mut self) -> Result<Vec<u8>, Why> {
-        self.channel.send(b"\n").await.map_err(|problem| self.ended(&format!("the connection broke: {problem}")))?;
+        self.channel
+            .send(b"\n")
+            .await
+            .map_err(|problem| self.ended(&format!("the connection broke: {problem}")))?;
         let mut seen = SearchedOutput::default();
         loop {
             if let Some(sample) = self.take_sample(&mut seen) {
@@ -88,18 +106,25 @@ impl ExecSession {
                 Ok(Arrival::Ended(ChannelEnd::Exited(code))) => {
                     return Err(self.ended(&format!("the command ended with exit code {code}")));
                 }
-                Ok(Arrival::Ended(ChannelEnd::Error { words, .. })) => return Err(why_from_words(words)),
+                Ok(Arrival::Ended(ChannelEnd::Error { words, .. })) => {
+                    return Err(why_from_words(words));
+                }
                 Err(how) => return Err(self.ended(&how)),
             }
             if self.stdout.len() + self.stderr.len() > MAX_SAMPLE {
-                return Err(Why::Failed(format!("it wrote more than {MAX_SAMPLE} bytes and was stopped")));
+                return Err(Why::Failed(format!(
+                    "it wrote more than {MAX_SAMPLE} bytes and was stopped"
+                )));
             }
         }
     }
 
     /// Everything before the last line of the next sample, if that line is complete. `seen`: where the search continues.
     fn take_sample(&mut self, seen: &mut SearchedOutput) -> Option<Vec<u8>> {
-        while let Some(length) = self.stdout[seen.upto..].iter().position(|byte| *byte == b'\n') {
+        while let Some(length) = self.stdout[seen.upto..]
+            .iter()
+            .position(|byte| *byte == b'\n')
+        {
             let line_end = seen.upto + length;
             let is_sentinel = &self.stdout[seen.line_start..line_end] == self.sentinel.as_bytes();
             if is_sentinel {
@@ -108,7 +133,10 @@ impl ExecSession {
                 sample.truncate(seen.line_start);
                 return Some(sample);
             }
-            *seen = SearchedOutput { line_start: line_end + 1, upto: line_end + 1 };
+            *seen = SearchedOutput {
+                line_start: line_end + 1,
+                upto: line_end + 1,
+            };
         }
         seen.upto = self.stdout.len();
         None

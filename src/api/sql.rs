@@ -35,9 +35,17 @@ pub fn result_sets(mark: &str, output: &str) -> BTreeMap<String, Vec<Row>> {
 
 /// A header line and value lines, tab separated.
 fn rows(block: &[&str]) -> Vec<Row> {
-    let Some((header, values)) = block.split_first() else { return Vec::new() };
+    let Some((header, values)) = block.split_first() else {
+        return Vec::new();
+    };
     let columns: Vec<String> = header.split('\t').map(unescape).collect();
-    let row = |line: &&str| columns.iter().cloned().zip(line.split('\t').map(value)).collect();
+    let row = |line: &&str| {
+        columns
+            .iter()
+            .cloned()
+            .zip(line.split('\t').map(value))
+            .collect()
+    };
     values.iter().map(row).collect()
 }
 
@@ -66,7 +74,10 @@ fn unescape(field: &str) -> String {
 #[must_use]
 pub fn no_client() -> Why {
     let message = "the container has neither the mariadb nor the mysql client".into();
-    Why::NoSql { obstacle: Obstacle::NoClient, message }
+    Why::NoSql {
+        obstacle: Obstacle::NoClient,
+        message,
+    }
 }
 
 /// Why a run of the client returned no results, by its exit code (`None`: unknown) and its stderr.
@@ -76,22 +87,34 @@ pub fn obstacle(exit: Option<i32>, errors: &str) -> Why {
         return unresponsive_or_failed(exit, errors);
     };
     let (obstacle, cause) = match code {
-        1045 | 1698 if line.contains("using password: NO") => {
-            (Obstacle::NoPassword, "the server requires a password, and the environment and files of the container contain none")
-        }
-        1045 | 1698 => {
-            (Obstacle::WrongPassword, "the server rejects the password from the environment or files of the container")
-        }
-        1203 | 1226 => (Obstacle::AccountLimit, "the account of the container has reached its limit of connections"),
+        1045 | 1698 if line.contains("using password: NO") => (
+            Obstacle::NoPassword,
+            "the server requires a password, and the environment and files of the container contain none",
+        ),
+        1045 | 1698 => (
+            Obstacle::WrongPassword,
+            "the server rejects the password from the environment or files of the container",
+        ),
+        1203 | 1226 => (
+            Obstacle::AccountLimit,
+            "the account of the container has reached its limit of connections",
+        ),
         1040 => (
             Obstacle::TooManyConnections,
             "the server has no free connection, not even the one that is reserved for administrators",
         ),
-        2002 | 2003 => {
-            (Obstacle::NoSocket, "the server listens on no socket: it is starting, waiting for other members, or not running")
-        }
-        2013 | 2006 => (Obstacle::Unresponsive, "the server accepts the connection, but does not respond"),
-        2026 | 3159 => (Obstacle::Tls, "the client in the container and the server do not agree on TLS"),
+        2002 | 2003 => (
+            Obstacle::NoSocket,
+            "the server listens on no socket: it is starting, waiting for other members, or not running",
+        ),
+        2013 | 2006 => (
+            Obstacle::Unresponsive,
+            "the server accepts the connection, but does not respond",
+        ),
+        2026 | 3159 => (
+            Obstacle::Tls,
+            "the client in the container and the server do not agree on TLS",
+        ),
         1044 | 1142 | 1227 => {
             return Why::Failed(format!(
                 "the account of the container lacks a privilege: it requires REPLICA MONITOR on *.* and SELECT on mysql.* ({line})"
@@ -100,19 +123,35 @@ pub fn obstacle(exit: Option<i32>, errors: &str) -> Why {
         1053 | 1927 => (Obstacle::Starting, "the server is starting or stopping"),
         _ => return Why::Failed(format!("the server reports {line}")),
     };
-    Why::NoSql { obstacle, message: format!("{cause} ({line})") }
+    Why::NoSql {
+        obstacle,
+        message: format!("{cause} ({line})"),
+    }
 }
 
 /// `ERROR 1045 (28000): Access denied …`: the number and the whole line.
 fn error_line(line: &str) -> Option<(u32, &str)> {
-    let digits: String = line.strip_prefix("ERROR ")?.chars().take_while(char::is_ascii_digit).collect();
+    let digits: String = line
+        .strip_prefix("ERROR ")?
+        .chars()
+        .take_while(char::is_ascii_digit)
+        .collect();
     Some((digits.parse().ok()?, line))
 }
 
 fn unresponsive_or_failed(exit: Option<i32>, errors: &str) -> Why {
-    let said = errors.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("; ");
+    let said = errors
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .collect::<Vec<_>>()
+        .join("; ");
     let Some(exit) = exit else {
-        let said = if said.is_empty() { "it printed nothing".to_owned() } else { said };
+        let said = if said.is_empty() {
+            "it printed nothing".to_owned()
+        } else {
+            said
+        };
         return Why::Failed(format!("the exit code of the client is not known: {said}"));
     };
     match exit {
@@ -122,7 +161,9 @@ fn unresponsive_or_failed(exit: Option<i32>, errors: &str) -> Why {
             message: "the server accepts the connection, but does not respond within 2.5s".into(),
         },
         0 => Why::Failed("the client ended before it had returned all results".into()),
-        _ if said.is_empty() => Why::Failed(format!("the client ended with exit code {exit} and no message")),
+        _ if said.is_empty() => Why::Failed(format!(
+            "the client ended with exit code {exit} and no message"
+        )),
         _ => Why::Failed(format!("the client ended with exit code {exit}: {said}")),
     }
 }
@@ -151,8 +192,14 @@ mod tests {
                 "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)",
                 Some(Obstacle::WrongPassword),
             ),
-            ("ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: NO)", Some(Obstacle::NoPassword)),
-            ("ERROR 1698 (28000): Access denied for user 'root'@'localhost'", Some(Obstacle::WrongPassword)),
+            (
+                "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: NO)",
+                Some(Obstacle::NoPassword),
+            ),
+            (
+                "ERROR 1698 (28000): Access denied for user 'root'@'localhost'",
+                Some(Obstacle::WrongPassword),
+            ),
             (
                 "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)",
                 Some(Obstacle::NoSocket),
@@ -161,21 +208,40 @@ mod tests {
                 "ERROR 2013 (HY000): Lost connection to server at 'waiting for initial communication packet'",
                 Some(Obstacle::Unresponsive),
             ),
-            ("ERROR 1040 (08004): Too many connections", Some(Obstacle::TooManyConnections)),
+            (
+                "ERROR 1040 (08004): Too many connections",
+                Some(Obstacle::TooManyConnections),
+            ),
             (
                 "ERROR 1203 (42000): User root already has more than 'max_user_connections' active connections",
                 Some(Obstacle::AccountLimit),
             ),
-            ("ERROR 2026 (HY000): TLS/SSL error: SSL is required, but the server does not support it", Some(Obstacle::Tls)),
-            ("ERROR 1146 (42S02) at line 3: Table 'mysql.x' doesn't exist", None),
+            (
+                "ERROR 2026 (HY000): TLS/SSL error: SSL is required, but the server does not support it",
+                Some(Obstacle::Tls),
+            ),
+            (
+                "ERROR 1146 (42S02) at line 3: Table 'mysql.x' doesn't exist",
+                None,
+            ),
         ];
         for (text, expected) in cases {
             let why = obstacle(Some(1), &format!("warning: something\n{text}\n"));
-            let found = if let Why::NoSql { obstacle, .. } = &why { Some(*obstacle) } else { None };
+            let found = if let Why::NoSql { obstacle, .. } = &why {
+                Some(*obstacle)
+            } else {
+                None
+            };
             assert_eq!(found, expected, "{text}");
             assert!(why.to_string().contains(text), "{why}");
         }
-        assert!(matches!(obstacle(Some(124), ""), Why::NoSql { obstacle: Obstacle::Unresponsive, .. }));
+        assert!(matches!(
+            obstacle(Some(124), ""),
+            Why::NoSql {
+                obstacle: Obstacle::Unresponsive,
+                ..
+            }
+        ));
         assert!(matches!(obstacle(Some(0), ""), Why::Failed(_)));
         assert!(obstacle(None, "").to_string().contains("not known"));
     }

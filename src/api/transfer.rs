@@ -91,7 +91,11 @@ pub async fn receive(
             exec.send(b"received\n");
             exec.end_stdin();
             while let Ok(Some(Arrival::Stdout(_) | Arrival::Stderr(_))) = sent(&mut exec).await {}
-            return Ok(Received { size, sha256: hex(&digest.finalize()), said: said.0 });
+            return Ok(Received {
+                size,
+                sha256: hex(&digest.finalize()),
+                said: said.0,
+            });
         }
     }
 }
@@ -100,12 +104,23 @@ pub async fn receive(
 ///
 /// # Errors
 /// [`Cut`]. How much was processed is unknown then.
-pub async fn send(api: &Api, pod: &PodRef, script: &str, file: &mut dyn Read, done: &str) -> Result<(), Cut> {
+pub async fn send(
+    api: &Api,
+    pod: &PodRef,
+    script: &str,
+    file: &mut dyn Read,
+    done: &str,
+) -> Result<(), Cut> {
     let mut exec = open(api, pod, script).await?;
-    let (mut piece, mut said, mut printed) = (vec![0; PIECE], ScriptStderr::default(), String::new());
+    let (mut piece, mut said, mut printed) =
+        (vec![0; PIECE], ScriptStderr::default(), String::new());
     let mut is_sent = false;
     loop {
-        let arrived = if is_sent { Some(arrival(exec.next()).await?) } else { sent(&mut exec).await? };
+        let arrived = if is_sent {
+            Some(arrival(exec.next()).await?)
+        } else {
+            sent(&mut exec).await?
+        };
         match arrived {
             None => match file.read(&mut piece).map_err(Cut::Local)? {
                 0 => {
@@ -126,18 +141,28 @@ pub async fn send(api: &Api, pod: &PodRef, script: &str, file: &mut dyn Read, do
 
 async fn open(api: &Api, pod: &PodRef, script: &str) -> Result<Duplex, Why> {
     api.fresh_credential().await;
-    let mut exec = Duplex::new(ExecChannel::open(api, pod, &LOADER).await.map_err(|refused| refused.why)?);
+    let mut exec = Duplex::new(
+        ExecChannel::open(api, pod, &LOADER)
+            .await
+            .map_err(|refused| refused.why)?,
+    );
     exec.send(script.as_bytes());
     Ok(exec)
 }
 
 async fn arrival(next: impl Future<Output = Result<Arrival, String>>) -> Result<Arrival, Why> {
-    timeout(SILENCE, next).await.map_err(|_| Why::TimedOut(SILENCE))?.map_err(Why::Failed)
+    timeout(SILENCE, next)
+        .await
+        .map_err(|_| Why::TimedOut(SILENCE))?
+        .map_err(Why::Failed)
 }
 
 /// `None`: everything so far was sent.
 async fn sent(exec: &mut Duplex) -> Result<Option<Arrival>, Why> {
-    timeout(SILENCE, exec.sent()).await.map_err(|_| Why::TimedOut(SILENCE))?.map_err(Why::Failed)
+    timeout(SILENCE, exec.sent())
+        .await
+        .map_err(|_| Why::TimedOut(SILENCE))?
+        .map_err(Why::Failed)
 }
 
 /// The stderr of a script.
@@ -161,16 +186,29 @@ impl ScriptStderr {
             ChannelEnd::Exited(code) => code,
             ChannelEnd::Error { words, .. } => return why_from_words(words),
         };
-        let lines: Vec<&str> = self.0.lines().map(str::trim).filter(|line| !matches!(*line, "" | ".")).collect();
+        let lines: Vec<&str> = self
+            .0
+            .lines()
+            .map(str::trim)
+            .filter(|line| !matches!(*line, "" | "."))
+            .collect();
         let last = lines[lines.len().saturating_sub(LINES)..].join("; ");
-        Why::Failed(if last.is_empty() { format!("the script ended with exit code {code}") } else { last })
+        Why::Failed(if last.is_empty() {
+            format!("the script ended with exit code {code}")
+        } else {
+            last
+        })
     }
 }
 
 /// The value in a line `kubectl-mariadb: NAME VALUE` of a script.
 #[must_use]
 pub fn value<'a>(said: &'a str, name: &str) -> Option<&'a str> {
-    said.lines().find_map(|line| line.strip_prefix(SAYS)?.strip_prefix(name)?.strip_prefix(' '))
+    said.lines().find_map(|line| {
+        line.strip_prefix(SAYS)?
+            .strip_prefix(name)?
+            .strip_prefix(' ')
+    })
 }
 
 /// The checksum of a whole file, and its size.
@@ -210,7 +248,10 @@ mod tests {
         assert_eq!(said.value("sent"), None);
         said.push(b"34\n");
         assert_eq!(said.value("sent"), Some("1234"));
-        assert_eq!(said.why(ChannelEnd::Exited(3)), Why::Failed("kubectl-mariadb: sent 1234".to_owned()));
+        assert_eq!(
+            said.why(ChannelEnd::Exited(3)),
+            Why::Failed("kubectl-mariadb: sent 1234".to_owned())
+        );
     }
 
     #[test]

@@ -20,8 +20,16 @@ struct ServerVersion {
 
 /// The version of the API server, `v1.34.4`.
 pub async fn kubernetes(api: &Api) -> Fact<String> {
-    let ask = ApiRequest { verb: "get", group: "", resource: "version", namespace: None, name: None };
-    let request = http::Request::get("/version").body(Vec::new()).map_err(kube::core::request::Error::BuildRequest);
+    let ask = ApiRequest {
+        verb: "get",
+        group: "",
+        resource: "version",
+        namespace: None,
+        name: None,
+    };
+    let request = http::Request::get("/version")
+        .body(Vec::new())
+        .map_err(kube::core::request::Error::BuildRequest);
     let said = api.ask::<ServerVersion>(&ask, request).await;
     Fact::from(said.map(|version| version.git_version).map_err(Into::into))
 }
@@ -57,9 +65,20 @@ struct OperatorContainer {
 pub async fn operators(api: &Api) -> Fact<Vec<OperatorDeployment>> {
     let ask = listing("/apis/apps/v1", "deployments", Scope::AllNamespaces);
     extra_list(api, &ask, OPERATOR, |deployment: RawDeployment| {
-        let image = deployment.spec.template.spec.containers.into_iter().next().map(|container| container.image);
+        let image = deployment
+            .spec
+            .template
+            .spec
+            .containers
+            .into_iter()
+            .next()
+            .map(|container| container.image);
         let (namespace, name) = deployment.metadata.place();
-        OperatorDeployment { namespace, name, image: image.unwrap_or_default() }
+        OperatorDeployment {
+            namespace,
+            name,
+            image: image.unwrap_or_default(),
+        }
     })
     .await
 }

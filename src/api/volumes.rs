@@ -75,13 +75,26 @@ struct ClaimCondition {
 impl RawClaim {
     /// Its namespace, and the PVC.
     fn placed(mut self) -> (String, Volume) {
-        (std::mem::take(&mut self.metadata.namespace), self.into_model())
+        (
+            std::mem::take(&mut self.metadata.namespace),
+            self.into_model(),
+        )
     }
 
     fn into_model(self) -> Volume {
-        let Self { metadata, mut spec, mut status } = self;
-        let pod = metadata.owner_references.into_iter().find(|owner| owner.kind == "Pod");
-        let holds = status.conditions.into_iter().filter(|condition| condition.status == "True");
+        let Self {
+            metadata,
+            mut spec,
+            mut status,
+        } = self;
+        let pod = metadata
+            .owner_references
+            .into_iter()
+            .find(|owner| owner.kind == "Pod");
+        let holds = status
+            .conditions
+            .into_iter()
+            .filter(|condition| condition.status == "True");
         Volume {
             name: metadata.name,
             uid: metadata.uid,
@@ -101,10 +114,17 @@ impl RawClaim {
 
 /// The PVCs of each namespace, by name.
 pub async fn volumes(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<Volume>> {
-    let found = list::<RawClaim>(api, &listing("/api/v1", "persistentvolumeclaims", scope), ListParams::default()).await;
+    let found = list::<RawClaim>(
+        api,
+        &listing("/api/v1", "persistentvolumeclaims", scope),
+        ListParams::default(),
+    )
+    .await;
     let read = |claims: Vec<RawClaim>| {
         let mut claims = by_namespace(claims.into_iter().map(RawClaim::placed));
-        claims.values_mut().for_each(|claims| claims.sort_by(|a, b| a.name.cmp(&b.name)));
+        claims
+            .values_mut()
+            .for_each(|claims| claims.sort_by(|a, b| a.name.cmp(&b.name)));
         claims
     };
     Fact::from(found.map(read).map_err(Into::into))
@@ -112,15 +132,25 @@ pub async fn volumes(api: &Api, scope: Scope<'_>) -> Fact<ByNamespace<Volume>> {
 
 /// The PVCs of one namespace, by name.
 pub async fn list_volumes(api: &Api, namespace: &str) -> Fact<Vec<Volume>> {
-    volumes(api, Scope::Namespace(namespace)).await.map(|mut found| found.remove(namespace).unwrap_or_default())
+    volumes(api, Scope::Namespace(namespace))
+        .await
+        .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
 /// The names of all pods that mount each PVC, by namespace. A pod that has ended mounts nothing.
 pub async fn mounts(api: &Api, scope: Scope<'_>) -> Fact<BTreeMap<String, Mounts>> {
-    let found = list::<raw::Pod>(api, &listing("/api/v1", "pods", scope), ListParams::default()).await;
+    let found = list::<raw::Pod>(
+        api,
+        &listing("/api/v1", "pods", scope),
+        ListParams::default(),
+    )
+    .await;
     let by_claim = |pods: Vec<raw::Pod>| {
         let mut mounts = BTreeMap::<String, Mounts>::new();
-        for (namespace, pod) in pods.into_iter().filter_map(raw::Pod::into_model).map(|(namespace, owned)| (namespace, owned.pod))
+        for (namespace, pod) in pods
+            .into_iter()
+            .filter_map(raw::Pod::into_model)
+            .map(|(namespace, owned)| (namespace, owned.pod))
         {
             if matches!(pod.phase.as_str(), "Succeeded" | "Failed") {
                 continue;
@@ -137,12 +167,19 @@ pub async fn mounts(api: &Api, scope: Scope<'_>) -> Fact<BTreeMap<String, Mounts
 
 /// Those of one namespace.
 pub async fn list_mounts(api: &Api, namespace: &str) -> Fact<Mounts> {
-    mounts(api, Scope::Namespace(namespace)).await.map(|mut found| found.remove(namespace).unwrap_or_default())
+    mounts(api, Scope::Namespace(namespace))
+        .await
+        .map(|mut found| found.remove(namespace).unwrap_or_default())
 }
 
 /// The names of all StatefulSets, whether they run MariaDB or not, by namespace.
 pub async fn set_names(api: &Api, scope: Scope<'_>) -> Fact<BTreeMap<String, BTreeSet<String>>> {
-    let found = list::<Named>(api, &listing("/apis/apps/v1", "statefulsets", scope), ListParams::default()).await;
+    let found = list::<Named>(
+        api,
+        &listing("/apis/apps/v1", "statefulsets", scope),
+        ListParams::default(),
+    )
+    .await;
     let by_namespace = |sets: Vec<Named>| {
         let mut names = BTreeMap::<String, BTreeSet<String>>::new();
         for (namespace, name) in sets.into_iter().map(|set| set.metadata.place()) {
@@ -170,7 +207,10 @@ pub async fn get_storage_class(api: &Api, name: &str) -> Fact<Option<StorageClas
         name: Some(name),
     };
     let found = if_there(api.get::<RawClass>(&ask).await);
-    let read = |class: RawClass| StorageClass { name: class.metadata.name, expands: class.expands == Some(true) };
+    let read = |class: RawClass| StorageClass {
+        name: class.metadata.name,
+        expands: class.expands == Some(true),
+    };
     Fact::from(found.map(|class| class.map(read)).map_err(Into::into))
 }
 
@@ -188,22 +228,49 @@ struct VolumeSpec {
 }
 
 /// The reclaim policy of each of these `PersistentVolume`s, by name. Those that do not exist are left out.
-pub async fn get_reclaim_policies(api: &Api, names: BTreeSet<&str>) -> Fact<BTreeMap<String, String>> {
+pub async fn get_reclaim_policies(
+    api: &Api,
+    names: BTreeSet<&str>,
+) -> Fact<BTreeMap<String, String>> {
     let gets = names.into_iter().map(|name| async move {
-        let ask = ApiRequest { verb: "get", group: "/api/v1", resource: "persistentvolumes", namespace: None, name: Some(name) };
+        let ask = ApiRequest {
+            verb: "get",
+            group: "/api/v1",
+            resource: "persistentvolumes",
+            namespace: None,
+            name: Some(name),
+        };
         let found = if_there(api.get::<RawVolume>(&ask).await)?;
-        Ok(found.map(|volume| (name.to_owned(), volume.spec.persistent_volume_reclaim_policy)))
+        Ok(found.map(|volume| {
+            (
+                name.to_owned(),
+                volume.spec.persistent_volume_reclaim_policy,
+            )
+        }))
     });
     let found: Result<Vec<_>, Trouble> = join_all(gets).await.into_iter().collect();
-    Fact::from(found.map(|found| found.into_iter().flatten().collect()).map_err(Into::into))
+    Fact::from(
+        found
+            .map(|found| found.into_iter().flatten().collect())
+            .map_err(Into::into),
+    )
 }
 
 /// The same for every `PersistentVolume`, in one request.
 pub async fn list_reclaim_policies(api: &Api) -> Fact<BTreeMap<String, String>> {
     let ask = listing("/api/v1", "persistentvolumes", Scope::AllNamespaces);
     let found = list::<RawVolume>(api, &ask, ListParams::default()).await;
-    let policy = |volume: RawVolume| (volume.metadata.name, volume.spec.persistent_volume_reclaim_policy);
-    Fact::from(found.map(|volumes| volumes.into_iter().map(policy).collect()).map_err(Into::into))
+    let policy = |volume: RawVolume| {
+        (
+            volume.metadata.name,
+            volume.spec.persistent_volume_reclaim_policy,
+        )
+    };
+    Fact::from(
+        found
+            .map(|volumes| volumes.into_iter().map(policy).collect())
+            .map_err(Into::into),
+    )
 }
 
 fn if_there<T>(found: Result<T, Trouble>) -> Result<Option<T>, Trouble> {

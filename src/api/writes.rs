@@ -35,7 +35,12 @@ pub enum Resource {
 }
 
 impl Resource {
-    const fn ask<'a>(self, verb: &'static str, namespace: &'a str, name: Option<&'a str>) -> ApiRequest<'a> {
+    const fn ask<'a>(
+        self,
+        verb: &'static str,
+        namespace: &'a str,
+        name: Option<&'a str>,
+    ) -> ApiRequest<'a> {
         let (group, resource) = match self {
             Self::Pods => ("/api/v1", "pods"),
             Self::Jobs => ("/apis/batch/v1", "jobs"),
@@ -48,7 +53,13 @@ impl Resource {
             Self::MariaDbs(group) => (served(group), "mariadbs"),
             Self::Backups(group, kind) => (served(group), kind.resource()),
         };
-        ApiRequest { verb, group, resource, namespace: Some(namespace), name }
+        ApiRequest {
+            verb,
+            group,
+            resource,
+            namespace: Some(namespace),
+            name,
+        }
     }
 }
 
@@ -75,10 +86,15 @@ pub enum Denied {
 
 impl From<Trouble> for Denied {
     fn from(trouble: Trouble) -> Self {
-        let words = trouble.words.clone().unwrap_or_else(|| trouble.message.clone());
+        let words = trouble
+            .words
+            .clone()
+            .unwrap_or_else(|| trouble.message.clone());
         match trouble.code {
             // Quotas and policies return 403, too. Only a missing permission names the user.
-            Some(403) if words.contains("User \"") && words.contains(" cannot ") => Self::Forbidden(trouble.permission),
+            Some(403) if words.contains("User \"") && words.contains(" cannot ") => {
+                Self::Forbidden(trouble.permission)
+            }
             Some(409) if words.contains("already exists") => Self::Exists,
             // Two requests changed one quota at the same moment.
             Some(409) if words.contains("resourcequotas") => Self::Busy(words),
@@ -86,7 +102,9 @@ impl From<Trouble> for Denied {
             Some(409) if words.contains("Precondition failed") => Self::Gone,
             Some(409) => Self::Changed,
             Some(429) => Self::Busy(words),
-            Some(500) if words.contains("more than one PodDisruptionBudget") => Self::Refused(words),
+            Some(500) if words.contains("more than one PodDisruptionBudget") => {
+                Self::Refused(words)
+            }
             Some(400..=499) => Self::Refused(words),
             _ if trouble.kind == Kind::Usage => Self::Refused(trouble.message),
             _ => Self::Lost(trouble.message),
@@ -101,8 +119,12 @@ impl From<Denied> for Why {
             Denied::Exists => Self::Failed("an object of that name exists already".to_owned()),
             Denied::Gone => Self::Failed("the object does not exist any more".to_owned()),
             Denied::Changed => Self::Failed("another client changed it in the meantime".to_owned()),
-            Denied::Refused(words) | Denied::Undone(words) | Denied::Busy(words) => Self::Failed(words),
-            Denied::Lost(words) => Self::Failed(format!("it is unknown whether the change was made: {words}")),
+            Denied::Refused(words) | Denied::Undone(words) | Denied::Busy(words) => {
+                Self::Failed(words)
+            }
+            Denied::Lost(words) => Self::Failed(format!(
+                "it is unknown whether the change was made: {words}"
+            )),
         }
     }
 }
@@ -112,9 +134,18 @@ impl From<Denied> for Why {
 ///
 /// # Errors
 /// [`Denied`].
-pub async fn create(api: &Api, what: Resource, namespace: &str, object: &Value, dry_run: bool) -> Result<Value, Denied> {
+pub async fn create(
+    api: &Api,
+    what: Resource,
+    namespace: &str,
+    object: &Value,
+    dry_run: bool,
+) -> Result<Value, Denied> {
     let ask = what.ask("create", namespace, None);
-    let params = PostParams { dry_run, field_manager: Some(FIELD_MANAGER.to_owned()) };
+    let params = PostParams {
+        dry_run,
+        field_manager: Some(FIELD_MANAGER.to_owned()),
+    };
     let path = ask.path().map_err(Denied::from)?;
     let request = Request::new(path).create(&params, object.to_string().into_bytes());
     api.shows("POST", &request, object);
@@ -126,7 +157,9 @@ pub async fn create(api: &Api, what: Resource, namespace: &str, object: &Value, 
 /// # Errors
 /// [`Denied::Gone`]: there is none.
 pub async fn read(api: &Api, what: Resource, namespace: &str, name: &str) -> Result<Value, Denied> {
-    api.get(&what.ask("get", namespace, Some(name))).await.map_err(Denied::from)
+    api.get(&what.ask("get", namespace, Some(name)))
+        .await
+        .map_err(Denied::from)
 }
 
 /// All objects of a kind.
@@ -134,7 +167,12 @@ pub async fn read(api: &Api, what: Resource, namespace: &str, name: &str) -> Res
 /// # Errors
 /// [`Denied::Gone`]: the API server does not know the kind.
 pub async fn read_all(api: &Api, what: Resource, namespace: &str) -> Result<Vec<Value>, Denied> {
-    Ok(list(api, &what.ask("list", namespace, None), ListParams::default()).await?)
+    Ok(list(
+        api,
+        &what.ask("list", namespace, None),
+        ListParams::default(),
+    )
+    .await?)
 }
 
 /// The current state of one pod.
@@ -142,9 +180,15 @@ pub async fn read_all(api: &Api, what: Resource, namespace: &str) -> Result<Vec<
 /// # Errors
 /// As [`read`].
 pub async fn read_pod(api: &Api, namespace: &str, name: &str) -> Result<Pod, Denied> {
-    let pod = api.get::<raw::Pod>(&Resource::Pods.ask("get", namespace, Some(name))).await?;
+    let pod = api
+        .get::<raw::Pod>(&Resource::Pods.ask("get", namespace, Some(name)))
+        .await?;
     let known = pod.into_model().map(|(_, owned)| owned.pod);
-    known.ok_or_else(|| Denied::Lost(format!("the response of the API server contains no creation time of the pod {name}")))
+    known.ok_or_else(|| {
+        Denied::Lost(format!(
+            "the response of the API server contains no creation time of the pod {name}"
+        ))
+    })
 }
 
 /// Deletes exactly this object, with its own grace period, and afterwards what it owns. With `dry_run`, the API server only checks the
@@ -152,7 +196,14 @@ pub async fn read_pod(api: &Api, namespace: &str, name: &str) -> Result<Pod, Den
 ///
 /// # Errors
 /// [`Denied::Gone`]: it does not exist any more, or another one has its name.
-pub async fn delete(api: &Api, what: Resource, namespace: &str, name: &str, uid: &str, dry_run: bool) -> Result<(), Denied> {
+pub async fn delete(
+    api: &Api,
+    what: Resource,
+    namespace: &str,
+    name: &str,
+    uid: &str,
+    dry_run: bool,
+) -> Result<(), Denied> {
     delete_within(api, what, namespace, name, uid, None, dry_run).await
 }
 
@@ -173,7 +224,10 @@ pub async fn delete_within(
     let params = DeleteParams {
         dry_run,
         propagation_policy: Some(PropagationPolicy::Background),
-        preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: None }),
+        preconditions: Some(Preconditions {
+            uid: Some(uid.to_owned()),
+            resource_version: None,
+        }),
         grace_period_seconds: grace,
     };
     let path = ask.path().map_err(Denied::from)?;
@@ -181,10 +235,15 @@ pub async fn delete_within(
     if let (true, Ok(request)) = (dry_run, &mut request) {
         // Also in the URL: if a proxy drops the body of a DELETE, it must not become a real one.
         let uri = format!("{}?dryRun=All", request.uri().path());
-        *request.uri_mut() = uri.parse().map_err(|_| Denied::Refused(format!("no address: {uri}")))?;
+        *request.uri_mut() = uri
+            .parse()
+            .map_err(|_| Denied::Refused(format!("no address: {uri}")))?;
     }
     api.shows("DELETE", &request, &json!({"preconditions": {"uid": uid}}));
-    api.ask::<Value>(&ask, request).await.map(drop).map_err(Denied::from)
+    api.ask::<Value>(&ask, request)
+        .await
+        .map(drop)
+        .map_err(Denied::from)
 }
 
 /// Evicts exactly this pod: a deletion with its own grace period, if the PodDisruptionBudgets allow it.
@@ -192,9 +251,20 @@ pub async fn delete_within(
 /// # Errors
 /// [`Denied::Busy`]: a PodDisruptionBudget does not allow it now. [`Denied::Gone`]: it does not exist any more, or another one has its
 /// name.
-pub async fn evict(api: &Api, namespace: &str, name: &str, uid: &str, dry_run: bool) -> Result<(), Denied> {
-    let ask =
-        ApiRequest { verb: "create", group: "/api/v1", resource: "pods/eviction", namespace: Some(namespace), name: Some(name) };
+pub async fn evict(
+    api: &Api,
+    namespace: &str,
+    name: &str,
+    uid: &str,
+    dry_run: bool,
+) -> Result<(), Denied> {
+    let ask = ApiRequest {
+        verb: "create",
+        group: "/api/v1",
+        resource: "pods/eviction",
+        namespace: Some(namespace),
+        name: Some(name),
+    };
     let mut options = json!({ "preconditions": { "uid": uid } });
     if dry_run {
         options["dryRun"] = json!(["All"]);
@@ -203,12 +273,23 @@ pub async fn evict(api: &Api, namespace: &str, name: &str, uid: &str, dry_run: b
         "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name, "namespace": namespace }, "deleteOptions": options,
     });
     let dry_run = if dry_run { "&dryRun=All" } else { "" };
-    let pods = Resource::Pods.ask("create", namespace, None).path().map_err(Denied::from)?;
-    let request = http::Request::post(format!("{pods}/{name}/eviction?fieldManager={FIELD_MANAGER}{dry_run}"));
-    let request = request.header(http::header::CONTENT_TYPE, "application/json").body(eviction.to_string().into_bytes());
+    let pods = Resource::Pods
+        .ask("create", namespace, None)
+        .path()
+        .map_err(Denied::from)?;
+    let request = http::Request::post(format!(
+        "{pods}/{name}/eviction?fieldManager={FIELD_MANAGER}{dry_run}"
+    ));
+    let request = request
+        .header(http::header::CONTENT_TYPE, "application/json")
+        .body(eviction.to_string().into_bytes());
     let request = request.map_err(|problem| Denied::Refused(problem.to_string()))?;
-    api.log.change("POST", &request.uri().to_string(), &eviction);
-    api.ask::<Value>(&ask, Ok(request)).await.map(drop).map_err(Denied::from)
+    api.log
+        .change("POST", &request.uri().to_string(), &eviction);
+    api.ask::<Value>(&ask, Ok(request))
+        .await
+        .map(drop)
+        .map_err(Denied::from)
 }
 
 /// Applies a JSON merge patch. If it contains `metadata.resourceVersion`, the object is changed only if no other client has changed it
@@ -216,8 +297,22 @@ pub async fn evict(api: &Api, namespace: &str, name: &str, uid: &str, dry_run: b
 ///
 /// # Errors
 /// [`Denied::Changed`].
-pub async fn merge(api: &Api, what: Resource, namespace: &str, name: &str, patch: &Value) -> Result<Value, Denied> {
-    send(api, what.ask("patch", namespace, Some(name)), "application/merge-patch+json", patch, false).await.map_err(Denied::from)
+pub async fn merge(
+    api: &Api,
+    what: Resource,
+    namespace: &str,
+    name: &str,
+    patch: &Value,
+) -> Result<Value, Denied> {
+    send(
+        api,
+        what.ask("patch", namespace, Some(name)),
+        "application/merge-patch+json",
+        patch,
+        false,
+    )
+    .await
+    .map_err(Denied::from)
 }
 
 /// The spec of an object as it was read. Each change of the spec increases the generation.
@@ -247,21 +342,36 @@ pub async fn edit(
 }
 
 /// The operations with which `change` changes the spec of `object`, after tests that it is the known one.
-fn operations(object: &Value, known: Known<'_>, change: impl FnOnce(&mut Value) -> Result<(), String>) -> Result<Value, String> {
+fn operations(
+    object: &Value,
+    known: Known<'_>,
+    change: impl FnOnce(&mut Value) -> Result<(), String>,
+) -> Result<Value, String> {
     let mut changed = object.clone();
     change(&mut changed["spec"])?;
     let mut operations = vec![
         json!({"op": "test", "path": "/metadata/uid", "value": known.uid}),
         json!({"op": "test", "path": "/metadata/generation", "value": known.generation}),
     ];
-    operations.extend(json_patch::diff(object, &changed).0.iter().map(|operation| json!(operation)));
+    operations.extend(
+        json_patch::diff(object, &changed)
+            .0
+            .iter()
+            .map(|operation| json!(operation)),
+    );
     Ok(Value::Array(operations))
 }
 
 /// Whether each `test` operation of a JSON patch is true for an object.
 fn holds(operations: &Value, object: &Value) -> bool {
-    let mut tests = operations.as_array().into_iter().flatten().filter(|operation| operation["op"] == "test");
-    tests.all(|test| test["path"].as_str().and_then(|path| object.pointer(path)) == Some(&test["value"]))
+    let mut tests = operations
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|operation| operation["op"] == "test");
+    tests.all(|test| {
+        test["path"].as_str().and_then(|path| object.pointer(path)) == Some(&test["value"])
+    })
 }
 
 /// Applies the operations of a JSON patch, all of them or none. Each `test` among them must be true (safety E4).
@@ -280,7 +390,10 @@ pub async fn patch(
     match send(api, ask, "application/json-patch+json", operations, dry_run).await {
         Ok(stored) => Ok(stored),
         // The API server returns the same message if a test fails and if an operation cannot be applied.
-        Err(trouble) if trouble.code == Some(422) && !holds(operations, &read(api, what, namespace, name).await?) => {
+        Err(trouble)
+            if trouble.code == Some(422)
+                && !holds(operations, &read(api, what, namespace, name).await?) =>
+        {
             Err(Denied::Changed)
         }
         Err(trouble) => Err(trouble.into()),
@@ -295,11 +408,22 @@ impl Api {
     }
 }
 
-async fn send(api: &Api, ask: ApiRequest<'_>, kind: &'static str, patch: &Value, dry_run: bool) -> Result<Value, Trouble> {
+async fn send(
+    api: &Api,
+    ask: ApiRequest<'_>,
+    kind: &'static str,
+    patch: &Value,
+    dry_run: bool,
+) -> Result<Value, Trouble> {
     let dry_run = if dry_run { "&dryRun=All" } else { "" };
     let path = ask.path()?;
-    let uri = format!("{path}/{}?fieldManager={FIELD_MANAGER}{dry_run}", ask.name.unwrap_or_default());
-    let request = http::Request::patch(uri).header(http::header::CONTENT_TYPE, kind).body(patch.to_string().into_bytes());
+    let uri = format!(
+        "{path}/{}?fieldManager={FIELD_MANAGER}{dry_run}",
+        ask.name.unwrap_or_default()
+    );
+    let request = http::Request::patch(uri)
+        .header(http::header::CONTENT_TYPE, kind)
+        .body(patch.to_string().into_bytes());
     let request = request.map_err(kube::core::request::Error::BuildRequest);
     api.shows("PATCH", &request, patch);
     api.ask(&ask, request).await
@@ -311,13 +435,23 @@ mod tests {
 
     #[test]
     fn a_patch_can_be_applied_whether_or_not_optional_objects_are_there() {
-        let known = Known { namespace: "shop", name: "db", uid: "uid-1", generation: 7 };
+        let known = Known {
+            namespace: "shop",
+            name: "db",
+            uid: "uid-1",
+            generation: 7,
+        };
         let close = |spec: &mut Value| {
             spec["updateStrategy"]["rollingUpdate"]["partition"] = json!(3);
             Ok(())
         };
-        for strategy in [Value::Null, json!({"type": "RollingUpdate"}), json!({"rollingUpdate": {"maxUnavailable": 1}})] {
-            let mut object = json!({"metadata": {"uid": "uid-1", "generation": 7}, "spec": {"replicas": 3}});
+        for strategy in [
+            Value::Null,
+            json!({"type": "RollingUpdate"}),
+            json!({"rollingUpdate": {"maxUnavailable": 1}}),
+        ] {
+            let mut object =
+                json!({"metadata": {"uid": "uid-1", "generation": 7}, "spec": {"replicas": 3}});
             if !strategy.is_null() {
                 object["spec"]["updateStrategy"] = strategy;
             }
@@ -325,7 +459,10 @@ mod tests {
             assert!(holds(&operations, &object));
             let patch: json_patch::Patch = serde_json::from_value(operations.clone()).unwrap();
             json_patch::patch(&mut object, &patch).unwrap();
-            assert_eq!(object["spec"]["updateStrategy"]["rollingUpdate"]["partition"], 3);
+            assert_eq!(
+                object["spec"]["updateStrategy"]["rollingUpdate"]["partition"],
+                3
+            );
             object["metadata"]["generation"] = json!(8);
             assert!(!holds(&operations, &object));
         }
@@ -340,18 +477,42 @@ mod tests {
         let counted = "Operation cannot be fulfilled on resourcequotas \"small\": the object has been modified";
         let policy = "pods \"x\" is forbidden: ValidatingAdmissionPolicy 'tags': images cannot be mariadb:latest";
         for (code, words, denied) in [
-            (403, "pods \"x\" is forbidden: User \"eve\" cannot create resource \"pods\" in API group \"\"", permission()),
+            (
+                403,
+                "pods \"x\" is forbidden: User \"eve\" cannot create resource \"pods\" in API group \"\"",
+                permission(),
+            ),
             (403, quota, Denied::Refused(quota.to_owned())),
             (403, policy, Denied::Refused(policy.to_owned())),
             (409, counted, Denied::Busy(counted.to_owned())),
             (409, "jobs.batch \"x\" already exists", Denied::Exists),
-            (409, "Operation cannot be fulfilled on configmaps \"x\": the object has been modified", Denied::Changed),
-            (409, "Precondition failed: UID in precondition: a, UID in object meta: b", Denied::Gone),
+            (
+                409,
+                "Operation cannot be fulfilled on configmaps \"x\": the object has been modified",
+                Denied::Changed,
+            ),
+            (
+                409,
+                "Precondition failed: UID in precondition: a, UID in object meta: b",
+                Denied::Gone,
+            ),
             (404, "pods \"x\" not found", Denied::Gone),
             (500, budgets, Denied::Refused(budgets.to_owned())),
         ] {
-            assert_eq!(Denied::from(Trouble::answered(&ask, "https://api", code, words)), denied, "{words}");
+            assert_eq!(
+                Denied::from(Trouble::answered(&ask, "https://api", code, words)),
+                denied,
+                "{words}"
+            );
         }
-        assert!(matches!(Denied::from(Trouble::answered(&ask, "https://api", 500, "etcdserver: timeout")), Denied::Lost(_)));
+        assert!(matches!(
+            Denied::from(Trouble::answered(
+                &ask,
+                "https://api",
+                500,
+                "etcdserver: timeout"
+            )),
+            Denied::Lost(_)
+        ));
     }
 }

@@ -38,7 +38,11 @@ pub(super) async fn release(connection: &mut Connection) -> Result<(), Denied> {
 /// [`Denied`].
 pub(super) async fn drain(api: &Api, pod: &PodRef, patience: Duration) -> Result<(), Denied> {
     let mut connection = Connection::open(api, pod).await?;
-    let (until, idle, left) = (Instant::now() + patience, closes(IDLE), format!("SELECT ID FROM {CLIENTS}"));
+    let (until, idle, left) = (
+        Instant::now() + patience,
+        closes(IDLE),
+        format!("SELECT ID FROM {CLIENTS}"),
+    );
     loop {
         if Instant::now() >= until {
             release(&mut connection).await?;

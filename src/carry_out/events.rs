@@ -20,15 +20,27 @@ const RAN: &str = "STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = @@server_id";
 /// last step of the switchover does it again.
 pub(super) async fn disable(connection: &mut Connection) {
     if connection.tell(UNLOGGED).await.is_ok() {
-        connection.tell(&change("STATUS = 'ENABLED'", "DISABLE ON SLAVE")).await.ok();
+        connection
+            .tell(&change("STATUS = 'ENABLED'", "DISABLE ON SLAVE"))
+            .await
+            .ok();
     }
 }
 
 impl Hands<'_> {
     /// The events that ran on `from` run on `to`, and only there. If `from` does not respond, it is unknown which ones ran.
-    pub(super) async fn move_events(&self, seen: &Snapshot, from: Option<Ordinal>, to: Ordinal) -> Result<(), Denied> {
+    pub(super) async fn move_events(
+        &self,
+        seen: &Snapshot,
+        from: Option<Ordinal>,
+        to: Ordinal,
+    ) -> Result<(), Denied> {
         let set = &seen.objects.stateful_set;
-        let responds = |ordinal: &Ordinal| seen.members.get(ordinal).is_some_and(|member| member.server.known().is_ok());
+        let responds = |ordinal: &Ordinal| {
+            seen.members
+                .get(ordinal)
+                .is_some_and(|member| member.server.known().is_ok())
+        };
         let mut ran = Vec::new();
         if let Some(from) = from.filter(responds) {
             let mut connection = Connection::open(self.api, &PodRef::of(set, from)).await?;
@@ -36,22 +48,34 @@ impl Hands<'_> {
                 return Ok(());
             }
             disable(&mut connection).await;
-            ran = connection.tell(&format!("SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE {RAN}")).await?;
+            ran = connection
+                .tell(&format!(
+                    "SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE {RAN}"
+                ))
+                .await?;
             connection.end();
         }
         let names = ran.into_iter().filter_map(|row: Vec<Value>| {
-            let [Some(schema), Some(name)] = &row[..] else { return None };
+            let [Some(schema), Some(name)] = &row[..] else {
+                return None;
+            };
             Some(format!("({}, {})", literal(schema), literal(name)))
         });
         let names: Vec<String> = names.collect();
-        let named =
-            if names.is_empty() { String::new() } else { format!(" OR (EVENT_SCHEMA, EVENT_NAME) IN ({})", names.join(", ")) };
+        let named = if names.is_empty() {
+            String::new()
+        } else {
+            format!(" OR (EVENT_SCHEMA, EVENT_NAME) IN ({})", names.join(", "))
+        };
         let mut connection = Connection::open(self.api, &PodRef::of(set, to)).await?;
         if is_available(&mut connection).await? {
             connection.tell(PLAIN).await?;
             connection.tell(UNLOGGED).await?;
             connection
-                .tell(&change(&format!("STATUS = 'SLAVESIDE_DISABLED' AND (ORIGINATOR = @@server_id{named})"), "ENABLE"))
+                .tell(&change(
+                    &format!("STATUS = 'SLAVESIDE_DISABLED' AND (ORIGINATOR = @@server_id{named})"),
+                    "ENABLE",
+                ))
                 .await?;
         }
         connection.end();
@@ -64,7 +88,12 @@ pub(super) async fn enable_restored(connection: &mut Connection) -> Result<(), D
     if is_available(connection).await? {
         connection.tell(PLAIN).await?;
         connection.tell(UNLOGGED).await?;
-        connection.tell(&change("STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = 0", "ENABLE")).await?;
+        connection
+            .tell(&change(
+                "STATUS = 'SLAVESIDE_DISABLED' AND ORIGINATOR = 0",
+                "ENABLE",
+            ))
+            .await?;
     }
     Ok(())
 }
@@ -79,7 +108,13 @@ async fn is_available(connection: &mut Connection) -> Result<bool, Denied> {
 /// ones of the event.
 fn change(which: &str, to: &str) -> String {
     let quoted = |name: &str| format!("'`', REPLACE({name}, '`', '``'), '`'");
-    let [user, host, schema, name] = ["event.user", "event.host", "event.EVENT_SCHEMA", "event.EVENT_NAME"].map(quoted);
+    let [user, host, schema, name] = [
+        "event.user",
+        "event.host",
+        "event.EVENT_SCHEMA",
+        "event.EVENT_NAME",
+    ]
+    .map(quoted);
     format!(
         "BEGIN NOT ATOMIC FOR event IN (SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, \
          SUBSTRING_INDEX(DEFINER, '@', -1) AS host, LEFT(DEFINER, CHAR_LENGTH(DEFINER) - CHAR_LENGTH(SUBSTRING_INDEX(DEFINER, '@', -1)) - 1) \

@@ -86,7 +86,9 @@ pub async fn run(
     mut agree: impl AsyncFnMut(&[Helper]) -> Consent,
 ) -> Result<GrastateReport, Failure> {
     let mut seen = Box::pin(observe::datadirs(api, target, options.depth)).await?;
-    options.name.map_or(Ok(()), |name| observe::is_of_kind(name, &seen))?;
+    options
+        .name
+        .map_or(Ok(()), |name| observe::is_of_kind(name, &seen))?;
     refuse_others(&seen)?;
     let mut report = GrastateReport {
         election: elect(&seen, &BTreeMap::new()),
@@ -103,19 +105,43 @@ pub async fn run(
     Box::pin(observe::catch(api, &mut seen, options.depth, WINDOW)).await;
     report.seen = seen;
     report.elect();
-    report.recovered = Box::pin(observe::in_logs(api, &report.seen, report.election.to_recover())).await;
+    report.recovered = Box::pin(observe::in_logs(
+        api,
+        &report.seen,
+        report.election.to_recover(),
+    ))
+    .await;
     report.elect();
-    if matches!(report.election.outcome, ElectionOutcome::NotNeeded { .. } | ElectionOutcome::Elected { .. }) {
+    if matches!(
+        report.election.outcome,
+        ElectionOutcome::NotNeeded { .. } | ElectionOutcome::Elected { .. }
+    ) {
         return Ok(report);
     }
     let set = get_whole_stateful_set(api, &target.namespace, &target.name).await?;
     let template = &set["spec"]["template"];
     if unread(&report.seen).next().is_some() {
         let limit = options.depth.pod_timeout;
-        let homes = Box::pin(observe::homes(api, &report.seen, unread(&report.seen), limit)).await;
-        let plan = inspections(&report.seen, Template { set: &report.seen.objects.stateful_set, template }, &homes);
+        let homes = Box::pin(observe::homes(
+            api,
+            &report.seen,
+            unread(&report.seen),
+            limit,
+        ))
+        .await;
+        let plan = inspections(
+            &report.seen,
+            Template {
+                set: &report.seen.objects.stateful_set,
+                template,
+            },
+            &homes,
+        );
         report.cannot_be_read(&plan);
-        if report.pass(helpers, plan.helpers.clone(), options.mode, &mut agree).await {
+        if report
+            .pass(helpers, plan.helpers.clone(), options.mode, &mut agree)
+            .await
+        {
             let found = Box::pin(helpers.inspect(&plan.helpers)).await;
             report.take(found);
         }
@@ -124,17 +150,32 @@ pub async fn run(
     let wanted = report.election.to_recover();
     if options.recover && report.stopped.is_none() && !wanted.is_empty() {
         if exit(&report.election.outcome) == Exit::Refused {
-            report.not_recovered = Some("no member can be elected, whatever the positions are".to_owned());
+            report.not_recovered =
+                Some("no member can be elected, whatever the positions are".to_owned());
             return Ok(report);
         }
         if !report.election.all_read() {
-            report.not_recovered = Some("recovery writes, so the files of every member have to be read first".to_owned());
+            report.not_recovered = Some(
+                "recovery writes, so the files of every member have to be read first".to_owned(),
+            );
             return Ok(report);
         }
-        let plan = recoveries(&report.seen, Template { set: &report.seen.objects.stateful_set, template }, &wanted);
+        let plan = recoveries(
+            &report.seen,
+            Template {
+                set: &report.seen.objects.stateful_set,
+                template,
+            },
+            &wanted,
+        );
         report.cannot_be_recovered(&plan);
-        if report.pass(helpers, plan.helpers.clone(), options.mode, &mut agree).await {
-            report.recovered.extend(Box::pin(helpers.recover(&plan.helpers)).await);
+        if report
+            .pass(helpers, plan.helpers.clone(), options.mode, &mut agree)
+            .await
+        {
+            report
+                .recovered
+                .extend(Box::pin(helpers.recover(&plan.helpers)).await);
         }
         report.elect();
     }
@@ -149,7 +190,8 @@ fn refuse_others(seen: &Snapshot) -> Result<(), Failure> {
         Topology::Independent => "its servers are independent",
     };
     let text = format!("{} is no Galera cluster: {what}", seen.target);
-    Err(Failure::new(Kind::Other, text).hint(format!("see `kubectl mariadb status {}`", seen.target.name)))
+    Err(Failure::new(Kind::Other, text)
+        .hint(format!("see `kubectl mariadb status {}`", seen.target.name)))
 }
 
 impl GrastateReport {
@@ -166,8 +208,11 @@ impl GrastateReport {
     }
 
     fn cannot_be_recovered(&mut self, plan: &HelperPlan) {
-        let said: Vec<String> =
-            plan.impossible.iter().map(|(ordinal, why)| format!("{}: {why}", self.seen.pod_name(*ordinal))).collect();
+        let said: Vec<String> = plan
+            .impossible
+            .iter()
+            .map(|(ordinal, why)| format!("{}: {why}", self.seen.pod_name(*ordinal)))
+            .collect();
         self.not_recovered = Some(said.join("; ")).filter(|_| !said.is_empty());
     }
 
@@ -193,7 +238,11 @@ impl GrastateReport {
         if planned.is_empty() {
             return false;
         }
-        let denied = if mode == Mode::Plan { BTreeMap::new() } else { Box::pin(helpers.prove(&planned)).await };
+        let denied = if mode == Mode::Plan {
+            BTreeMap::new()
+        } else {
+            Box::pin(helpers.prove(&planned)).await
+        };
         self.stopped = match mode {
             _ if !denied.is_empty() => Some(HelpersNotCreated::Denied),
             Mode::Plan | Mode::Prove => Some(HelpersNotCreated::DryRun),
@@ -210,7 +259,8 @@ impl GrastateReport {
                 (None, _, Mode::Plan) => HelperState::Planned,
                 (None, Some(_), _) => HelperState::Accepted,
             };
-            if let (HelperState::Denied(why), Some(member)) = (&state, self.seen.members.get_mut(&helper.ordinal))
+            if let (HelperState::Denied(why), Some(member)) =
+                (&state, self.seen.members.get_mut(&helper.ordinal))
                 && matches!(member.files, Fact::Unknown(_))
             {
                 member.files = Fact::Unknown(why.clone());

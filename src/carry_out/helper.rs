@@ -19,8 +19,8 @@ use crate::api::script::LOADER;
 use crate::api::writes::{Denied, Resource, create, delete, read};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::{
-    CONTAINER, HELPER_LABEL, Helper, HelperKind, SET_LABEL, StateChange, accepted, formed, missing_provider, selector, version,
-    written,
+    CONTAINER, HELPER_LABEL, Helper, HelperKind, SET_LABEL, StateChange, accepted, formed,
+    missing_provider, selector, version, written,
 };
 use crate::decide::operation::learned::Tried;
 use crate::failure::{Failure, Kind as Trouble};
@@ -99,14 +99,25 @@ impl<'a> Helpers<'a> {
     /// The failure of a change by a single helper. If the helper never ran, it is certain that nothing was changed.
     #[must_use]
     pub fn denied(&self, words: String) -> Denied {
-        if self.ran.get() { Denied::Refused(words) } else { Denied::Undone(words) }
+        if self.ran.get() {
+            Denied::Refused(words)
+        } else {
+            Denied::Undone(words)
+        }
     }
 
     /// Asks the API server whether it would accept each of them, before the first is created (safety C3).
     pub async fn prove(&self, helpers: &[Helper]) -> BTreeMap<Ordinal, Denied> {
         let proofs = helpers.iter().map(|helper| async {
             let proof = async {
-                let pod = create(self.api, Resource::Pods, self.namespace, &helper.pod(), true).await?;
+                let pod = create(
+                    self.api,
+                    Resource::Pods,
+                    self.namespace,
+                    &helper.pod(),
+                    true,
+                )
+                .await?;
                 accepted(helper, &pod).map_err(Denied::Refused)?;
                 match create(self.api, Resource::Jobs, self.namespace, &helper.job, true).await {
                     // A Job of an earlier or of a running command: that is handled when this one is created.
@@ -133,7 +144,10 @@ impl<'a> Helpers<'a> {
                     Err(Denied::Gone) => break,
                     Ok(job) if has_ended(&job) => break,
                     Ok(_) if began.elapsed() > limit => {
-                        return Err(Denied::Refused(format!("the Job {} of an earlier command does not end", helper.name)));
+                        return Err(Denied::Refused(format!(
+                            "the Job {} of an earlier command does not end",
+                            helper.name
+                        )));
                     }
                     Err(denied @ Denied::Lost(_)) if began.elapsed() > limit => return Err(denied),
                     Ok(_) | Err(Denied::Lost(_)) => sleep(self.check).await,
@@ -159,7 +173,10 @@ impl<'a> Helpers<'a> {
             let log = self.with_pod(helper, |pod| self.log(pod)).await;
             let recovered = match log {
                 Ok(Fact::Known(log)) => from_helper(&log),
-                Ok(Fact::Unknown(why)) | Err(why) => Recovered { by: RecoveredBy::Helper, position: Fact::Unknown(why) },
+                Ok(Fact::Unknown(why)) | Err(why) => Recovered {
+                    by: RecoveredBy::Helper,
+                    position: Fact::Unknown(why),
+                },
             };
             (helper.ordinal, recovered)
         });
@@ -239,7 +256,10 @@ impl<'a> Helpers<'a> {
             }
             sleep(self.check).await;
         }
-        Err(Why::Failed(format!("its helper pod did not finish within {} s", helper.kind.lifetime().as_secs())))
+        Err(Why::Failed(format!(
+            "its helper pod did not finish within {} s",
+            helper.kind.lifetime().as_secs()
+        )))
     }
 
     /// Deletes the remaining ones, and returns the names of those whose deletion is not confirmed: they end at their own deadline.
@@ -247,20 +267,36 @@ impl<'a> Helpers<'a> {
         let alive = self.alive.borrow().clone();
         let removed = join_all(alive.iter().map(|(job, uid)| async move {
             match uid {
-                Some(uid) => self.remove(&CreatedJob { job: job.clone(), uid: uid.clone() }).await,
+                Some(uid) => {
+                    self.remove(&CreatedJob {
+                        job: job.clone(),
+                        uid: uid.clone(),
+                    })
+                    .await
+                }
                 None => self.was_not_made(job).await,
             }
         }));
-        removed.await.into_iter().zip(alive).filter(|(gone, _)| !gone).map(|(_, (job, _))| job).collect()
+        removed
+            .await
+            .into_iter()
+            .zip(alive)
+            .filter(|(gone, _)| !gone)
+            .map(|(_, (job, _))| job)
+            .collect()
     }
 
     /// Waits until no helper pod of a StatefulSet exists any more: that of a step may outlast it by seconds.
     pub async fn outlive(&self, set: &str) {
         let selector = selector(set);
         let work = async {
-            while list_pods(self.api, Scope::Namespace(self.namespace), &Pods::Selected(&selector))
-                .await
-                .is_ok_and(|found| !found.is_empty())
+            while list_pods(
+                self.api,
+                Scope::Namespace(self.namespace),
+                &Pods::Selected(&selector),
+            )
+            .await
+            .is_ok_and(|found| !found.is_empty())
             {
                 sleep(self.check).await;
             }
@@ -272,21 +308,32 @@ impl<'a> Helpers<'a> {
     /// Whether an interrupted request has created no Job. An existing one is not deleted: it may belong to another command.
     async fn was_not_made(&self, job: &str) -> bool {
         sleep(self.check).await;
-        matches!(read(self.api, Resource::Jobs, self.namespace, job).await, Err(Denied::Gone))
+        matches!(
+            read(self.api, Resource::Jobs, self.namespace, job).await,
+            Err(Denied::Gone)
+        )
     }
 
     /// Does `work` with the pod of `helper`, and removes it.
     ///
     /// # Errors
     /// The pod cannot be used.
-    pub async fn with_pod<T, F: Future<Output = T>>(&self, helper: &Helper, work: impl FnOnce(Pod) -> F) -> Result<T, Why> {
+    pub async fn with_pod<T, F: Future<Output = T>>(
+        &self,
+        helper: &Helper,
+        work: impl FnOnce(Pod) -> F,
+    ) -> Result<T, Why> {
         let made = self.make(helper).await?;
         let result = match self.wait(helper, &made).await {
             Ok(pod) => Ok(work(pod).await),
             Err(why) => Err(why),
         };
         // What has ended, or only read, does no harm while its node removes it.
-        let gone = if self.overlap && result.is_ok() { self.dismiss(&made).await } else { self.remove(&made).await };
+        let gone = if self.overlap && result.is_ok() {
+            self.dismiss(&made).await
+        } else {
+            self.remove(&made).await
+        };
         // If it is not gone, it stays on the list, and is deleted at the end of the command.
         self.ran.set(self.ran.get() || !gone);
         result
@@ -294,7 +341,15 @@ impl<'a> Helpers<'a> {
 
     /// Deletes a Job whose pod writes no more, without waiting for the pod. It stays on the list of those to check at the end.
     async fn dismiss(&self, made: &CreatedJob) -> bool {
-        let deleted = delete(self.api, Resource::Jobs, self.namespace, &made.job, &made.uid, false).await;
+        let deleted = delete(
+            self.api,
+            Resource::Jobs,
+            self.namespace,
+            &made.job,
+            &made.uid,
+            false,
+        )
+        .await;
         matches!(deleted, Ok(()) | Err(Denied::Gone)) || self.remove(made).await
     }
 
@@ -321,9 +376,16 @@ impl<'a> Helpers<'a> {
             other => other.into(),
         })?;
         // A Job is never watched or deleted by its name alone.
-        let uid = uid(&job).ok_or_else(|| unsure("the response of the API server contains no uid"))?.to_owned();
-        self.alive.borrow_mut().insert(helper.name.clone(), Some(uid.clone()));
-        Ok(CreatedJob { job: helper.name.clone(), uid })
+        let uid = uid(&job)
+            .ok_or_else(|| unsure("the response of the API server contains no uid"))?
+            .to_owned();
+        self.alive
+            .borrow_mut()
+            .insert(helper.name.clone(), Some(uid.clone()));
+        Ok(CreatedJob {
+            job: helper.name.clone(),
+            uid,
+        })
     }
 
     /// Creates the Job. It is added to the list before the request is sent, so that it is not forgotten after an interrupt.
@@ -347,12 +409,18 @@ impl<'a> Helpers<'a> {
         let labels = &job["metadata"]["labels"];
         let ours = labels[HELPER_LABEL] == helper.kind.name()
             && labels[SET_LABEL] == helper.job["metadata"]["labels"][SET_LABEL]
-            && job["metadata"]["ownerReferences"][0]["uid"] == helper.job["metadata"]["ownerReferences"][0]["uid"];
+            && job["metadata"]["ownerReferences"][0]["uid"]
+                == helper.job["metadata"]["ownerReferences"][0]["uid"];
         if !ours {
-            return Err(Why::Failed(format!("there is a Job {} that is not a helper of this StatefulSet", helper.name)));
+            return Err(Why::Failed(format!(
+                "there is a Job {} that is not a helper of this StatefulSet",
+                helper.name
+            )));
         }
         if !has_ended(&job) {
-            let since = job["metadata"]["creationTimestamp"].as_str().unwrap_or("an unknown time");
+            let since = job["metadata"]["creationTimestamp"]
+                .as_str()
+                .unwrap_or("an unknown time");
             let seconds = helper.kind.lifetime().as_secs();
             return Err(Why::Failed(format!(
                 "a helper pod of another command is running (Job {}, since {since}); it ends by itself within {seconds} s",
@@ -360,13 +428,22 @@ impl<'a> Helpers<'a> {
             )));
         }
         let uid = uid(&job).ok_or_else(|| {
-            Why::Failed(format!("the response of the API server contains no uid of the ended Job {}", helper.name))
+            Why::Failed(format!(
+                "the response of the API server contains no uid of the ended Job {}",
+                helper.name
+            ))
         })?;
-        let made = CreatedJob { job: helper.name.clone(), uid: uid.to_owned() };
+        let made = CreatedJob {
+            job: helper.name.clone(),
+            uid: uid.to_owned(),
+        };
         if self.remove(&made).await {
             Ok(())
         } else {
-            Err(Why::Failed(format!("the ended Job {} could not be deleted", helper.name)))
+            Err(Why::Failed(format!(
+                "the ended Job {} could not be deleted",
+                helper.name
+            )))
         }
     }
 
@@ -384,16 +461,31 @@ impl<'a> Helpers<'a> {
             | HelperKind::Trial
             | HelperKind::Place => (false, true),
         };
-        let limit = if running { START_LIMIT } else { helper.kind.lifetime() };
+        let limit = if running {
+            START_LIMIT
+        } else {
+            helper.kind.lifetime()
+        };
         loop {
             let pod = self.pod_of(made).await.map_err(unread)?;
-            let state = pod.as_ref().map_or(HelperProgress::Waits("its pod was not created yet".to_owned()), progress);
-            self.ran.set(self.ran.get() || matches!(state, HelperProgress::Runs | HelperProgress::Ended));
+            let state = pod.as_ref().map_or(
+                HelperProgress::Waits("its pod was not created yet".to_owned()),
+                progress,
+            );
+            self.ran.set(
+                self.ran.get() || matches!(state, HelperProgress::Runs | HelperProgress::Ended),
+            );
             let waits = match (state, pod) {
                 (HelperProgress::Runs, Some(pod)) if running => return Ok(pod),
                 (HelperProgress::Ended, Some(pod)) if ended => return Ok(pod),
-                (HelperProgress::Ended, _) => return Err(Why::Failed("its helper pod ended before it could be used".to_owned())),
-                (HelperProgress::Fails(why), _) => return Err(Why::Failed(format!("its helper pod does not start: {why}"))),
+                (HelperProgress::Ended, _) => {
+                    return Err(Why::Failed(
+                        "its helper pod ended before it could be used".to_owned(),
+                    ));
+                }
+                (HelperProgress::Fails(why), _) => {
+                    return Err(Why::Failed(format!("its helper pod does not start: {why}")));
+                }
                 (HelperProgress::Waits(why), _) => why,
                 (HelperProgress::Runs, _) => String::new(),
             };
@@ -421,8 +513,16 @@ impl<'a> Helpers<'a> {
     /// The pod of a Job.
     async fn pod_of(&self, made: &CreatedJob) -> Result<Option<Pod>, Failure> {
         // By the label of this program: that of the Job controller has another name before Kubernetes 1.27.
-        let found = list_pods(self.api, Scope::Namespace(self.namespace), &Pods::Selected(HELPER_LABEL)).await?;
-        let ours = found.into_values().flatten().find(|pod| pod.controller.as_ref() == Some(&made.uid));
+        let found = list_pods(
+            self.api,
+            Scope::Namespace(self.namespace),
+            &Pods::Selected(HELPER_LABEL),
+        )
+        .await?;
+        let ours = found
+            .into_values()
+            .flatten()
+            .find(|pod| pod.controller.as_ref() == Some(&made.uid));
         Ok(ours.map(|pod| pod.pod))
     }
 
@@ -430,19 +530,43 @@ impl<'a> Helpers<'a> {
         let mounts: Vec<&str> = helper.mounts.iter().map(String::as_str).collect();
         let script = probe::script_at_rest(&mounts);
         let asked: Timestamp = self.clock.now();
-        let pod = PodRef { namespace: self.namespace.to_owned(), name: pod.name, container: CONTAINER.to_owned() };
-        match exec_until(self.api, &pod, &LOADER, script.as_bytes(), probe::END, READ_LIMIT, MAX_OUTPUT).await {
-            ExecEnd::Complete { stdout } | ExecEnd::Exited { code: 0, stdout, .. } => probe::read(&stdout, asked).files,
+        let pod = PodRef {
+            namespace: self.namespace.to_owned(),
+            name: pod.name,
+            container: CONTAINER.to_owned(),
+        };
+        match exec_until(
+            self.api,
+            &pod,
+            &LOADER,
+            script.as_bytes(),
+            probe::END,
+            READ_LIMIT,
+            MAX_OUTPUT,
+        )
+        .await
+        {
+            ExecEnd::Complete { stdout }
+            | ExecEnd::Exited {
+                code: 0, stdout, ..
+            } => probe::read(&stdout, asked).files,
             ExecEnd::Exited { code, stderr, .. } => {
                 let said = String::from_utf8_lossy(&stderr);
-                Fact::Unknown(Why::Failed(format!("reading the files ended with exit code {code}: {}", said.trim())))
+                Fact::Unknown(Why::Failed(format!(
+                    "reading the files ended with exit code {code}: {}",
+                    said.trim()
+                )))
             }
             ExecEnd::Refused(why) | ExecEnd::Lost(why) => Fact::Unknown(why),
         }
     }
 
     async fn log(&self, pod: Pod) -> Fact<String> {
-        let pod = PodRef { namespace: self.namespace.to_owned(), name: pod.name, container: CONTAINER.to_owned() };
+        let pod = PodRef {
+            namespace: self.namespace.to_owned(),
+            name: pod.name,
+            container: CONTAINER.to_owned(),
+        };
         log_end(self.api, &pod, LogPart::Latest, LOG_LINES).await
     }
 
@@ -452,7 +576,16 @@ impl<'a> Helpers<'a> {
             let mut deleted = false;
             loop {
                 if !deleted {
-                    match delete(self.api, Resource::Jobs, self.namespace, &made.job, &made.uid, false).await {
+                    match delete(
+                        self.api,
+                        Resource::Jobs,
+                        self.namespace,
+                        &made.job,
+                        &made.uid,
+                        false,
+                    )
+                    .await
+                    {
                         Ok(()) | Err(Denied::Gone) => deleted = true,
                         // It ends only at its own deadline.
                         Err(Denied::Forbidden(_) | Denied::Refused(_)) => return false,
@@ -463,7 +596,14 @@ impl<'a> Helpers<'a> {
                     match self.pod_of(made).await {
                         Ok(None) => return true,
                         // The user has no permission any more.
-                        Err(failure) if matches!(failure.kind, Trouble::Forbidden | Trouble::Unauthorized) => return false,
+                        Err(failure)
+                            if matches!(
+                                failure.kind,
+                                Trouble::Forbidden | Trouble::Unauthorized
+                            ) =>
+                        {
+                            return false;
+                        }
                         Ok(Some(_)) | Err(_) => {}
                     }
                 }

@@ -32,7 +32,9 @@ impl Broken {
     /// The failure of `what`, for a script that can be repeated without harm.
     pub(super) fn denied(self, what: &str) -> Denied {
         match self {
-            Self::Failed { code, said } => Denied::Refused(format!("{what} ended with exit code {code}: {said}")),
+            Self::Failed { code, said } => {
+                Denied::Refused(format!("{what} ended with exit code {code}: {said}"))
+            }
             Self::NeverRan(why) => Denied::Lost(format!("it did not run: {why}")),
             Self::Lost(why) => Denied::Lost(why.to_string()),
         }
@@ -54,7 +56,11 @@ pub(super) fn settings(own: &[(&str, &str)]) -> String {
 /// A script that finds the server of a container as its own account, with more `functions`, and ends with `call`.
 pub(super) fn script(api: &Api, own: &[(&str, &str)], functions: &[&str], call: &str) -> String {
     let given = api.password().map(Password::reveal).unwrap_or_default();
-    plain_script(&[&[("given", given), ("given_user", "")], own].concat(), &[&[CLIENT], functions].concat(), call)
+    plain_script(
+        &[&[("given", given), ("given_user", "")], own].concat(),
+        &[&[CLIENT], functions].concat(),
+        call,
+    )
 }
 
 /// A script that sends no SQL.
@@ -72,8 +78,15 @@ pub(super) fn plain_script(own: &[(&str, &str)], functions: &[&str], call: &str)
 ///
 /// # Errors
 /// Why it did not finish.
-pub(super) async fn printed(api: &Api, pod: &PodRef, script: &str, limit: Duration) -> Result<String, Why> {
-    let ended = run(api, pod, script.as_bytes(), limit).await.map_err(|broken| broken.why(&pod.name))?;
+pub(super) async fn printed(
+    api: &Api,
+    pod: &PodRef,
+    script: &str,
+    limit: Duration,
+) -> Result<String, Why> {
+    let ended = run(api, pod, script.as_bytes(), limit)
+        .await
+        .map_err(|broken| broken.why(&pod.name))?;
     Ok(String::from_utf8_lossy(&ended).into_owned())
 }
 
@@ -81,14 +94,29 @@ pub(super) async fn printed(api: &Api, pod: &PodRef, script: &str, limit: Durati
 ///
 /// # Errors
 /// [`Broken`].
-pub(super) async fn run(api: &Api, pod: &PodRef, script: &[u8], limit: Duration) -> Result<Vec<u8>, Broken> {
+pub(super) async fn run(
+    api: &Api,
+    pod: &PodRef,
+    script: &[u8],
+    limit: Duration,
+) -> Result<Vec<u8>, Broken> {
     match exec_until(api, pod, &LOADER, script, DONE, limit, MAX_OUTPUT).await {
-        ExecEnd::Complete { stdout } | ExecEnd::Exited { code: 0, stdout, .. } => Ok(stdout),
+        ExecEnd::Complete { stdout }
+        | ExecEnd::Exited {
+            code: 0, stdout, ..
+        } => Ok(stdout),
         ExecEnd::Exited { code, stderr, .. } => {
             let said = String::from_utf8_lossy(&stderr);
             // While a server sends a copy, it prints lines with a single dot.
-            let lines: Vec<&str> = said.lines().map(str::trim).filter(|line| !matches!(*line, "" | ".")).collect();
-            Err(Broken::Failed { code, said: lines[lines.len().saturating_sub(LINES)..].join("; ") })
+            let lines: Vec<&str> = said
+                .lines()
+                .map(str::trim)
+                .filter(|line| !matches!(*line, "" | "."))
+                .collect();
+            Err(Broken::Failed {
+                code,
+                said: lines[lines.len().saturating_sub(LINES)..].join("; "),
+            })
         }
         ExecEnd::Refused(why) => Err(Broken::NeverRan(why)),
         ExecEnd::Lost(why) => Err(Broken::Lost(why)),

@@ -63,7 +63,9 @@ impl<'a> Held<'a> {
         clock: Clock,
         patience: Duration,
     ) -> Result<Self, Failure> {
-        let (version, journal) = load(api, target).await.map_err(|denied| failure(denied, target))?;
+        let (version, journal) = load(api, target)
+            .await
+            .map_err(|denied| failure(denied, target))?;
         Ok(Self {
             api,
             target,
@@ -82,7 +84,9 @@ impl<'a> Held<'a> {
     /// # Errors
     /// It cannot be read.
     pub async fn refresh(&mut self) -> Result<(), Failure> {
-        (self.version, self.journal) = load(self.api, self.target).await.map_err(|denied| failure(denied, self.target))?;
+        (self.version, self.journal) = load(self.api, self.target)
+            .await
+            .map_err(|denied| failure(denied, self.target))?;
         Ok(())
     }
 
@@ -101,7 +105,10 @@ impl<'a> Held<'a> {
     #[must_use]
     pub fn age(&self) -> Duration {
         let wall = self.clock.now().duration_since(self.written.1);
-        self.written.0.elapsed().max(Duration::try_from(wall).unwrap_or_default())
+        self.written
+            .0
+            .elapsed()
+            .max(Duration::try_from(wall).unwrap_or_default())
     }
 
     /// Writes the journal as `change` makes it, if no other client has written it since. The only change that others may make, a request to
@@ -137,12 +144,20 @@ impl<'a> Held<'a> {
                     self.written = (Instant::now(), self.clock.now());
                     return Ok(());
                 }
-                Ok((version, found)) if self.is_ours(&found) => (self.version, self.journal) = (version, found),
-                Ok((_, found)) => return Err(Unwritten::TakenOver(found.current.and_then(|operation| operation.holder))),
+                Ok((version, found)) if self.is_ours(&found) => {
+                    (self.version, self.journal) = (version, found)
+                }
+                Ok((_, found)) => {
+                    return Err(Unwritten::TakenOver(
+                        found.current.and_then(|operation| operation.holder),
+                    ));
+                }
                 Err(denied @ (Denied::Forbidden(_) | Denied::Refused(_))) => {
                     return Err(Unwritten::Failed(failure(denied, self.target)));
                 }
-                Err(denied) if began.elapsed() > self.patience => return Err(Unwritten::Failed(failure(denied, self.target))),
+                Err(denied) if began.elapsed() > self.patience => {
+                    return Err(Unwritten::Failed(failure(denied, self.target)));
+                }
                 Err(_) => {}
             }
             if began.elapsed() > self.patience {
@@ -163,7 +178,12 @@ impl<'a> Held<'a> {
 
     /// Ends an operation that yields, when there is nothing to resume. If this write fails, the next operation takes its place.
     pub async fn drop_if_yielding(&mut self) {
-        if self.journal.current.as_ref().is_some_and(|operation| operation.goal.yields()) {
+        if self
+            .journal
+            .current
+            .as_ref()
+            .is_some_and(|operation| operation.goal.yields())
+        {
             self.end(Outcome::Aborted).await.ok();
         }
     }
@@ -188,7 +208,9 @@ impl<'a> Held<'a> {
             }
             match self.send(&next).await {
                 Ok(_) => return Ok(()),
-                Err(denied) if began.elapsed() > self.patience => return Err(Unwritten::Failed(failure(denied, self.target))),
+                Err(denied) if began.elapsed() > self.patience => {
+                    return Err(Unwritten::Failed(failure(denied, self.target)));
+                }
                 Err(denied @ (Denied::Forbidden(_) | Denied::Refused(_))) => {
                     return Err(Unwritten::Failed(failure(denied, self.target)));
                 }
@@ -201,24 +223,36 @@ impl<'a> Held<'a> {
     fn is_ours(&self, found: &Journal) -> bool {
         match (&self.journal.current, &found.current) {
             (None, None) => self.journal.history == found.history,
-            (Some(own), Some(found)) => own.holder == found.holder && own.beat == found.beat && own.started == found.started,
+            (Some(own), Some(found)) => {
+                own.holder == found.holder && own.beat == found.beat && own.started == found.started
+            }
             _ => false,
         }
     }
 
     fn took(&mut self, stored: &Value, journal: Journal) {
-        self.version = stored["metadata"]["resourceVersion"].as_str().map(str::to_owned);
+        self.version = stored["metadata"]["resourceVersion"]
+            .as_str()
+            .map(str::to_owned);
         self.journal = journal;
         self.written = (Instant::now(), self.clock.now());
     }
 
     async fn send(&self, journal: &Journal) -> Result<Value, Denied> {
         let (namespace, name) = (self.target.namespace.as_str(), name(&self.target.name));
-        let text = |value: Result<String, serde_json::Error>| value.map_err(|problem| Denied::Refused(problem.to_string()));
-        let part = |present: bool, value: Result<String, serde_json::Error>| -> Result<Value, Denied> {
-            Ok(if present { json!(text(value)?) } else { Value::Null })
+        let text = |value: Result<String, serde_json::Error>| {
+            value.map_err(|problem| Denied::Refused(problem.to_string()))
         };
-        let current = serde_json::to_value(&journal.current).map(|current| task::stored(current).to_string());
+        let part =
+            |present: bool, value: Result<String, serde_json::Error>| -> Result<Value, Denied> {
+                Ok(if present {
+                    json!(text(value)?)
+                } else {
+                    Value::Null
+                })
+            };
+        let current =
+            serde_json::to_value(&journal.current).map(|current| task::stored(current).to_string());
         let mut data = json!({
             "setUid": journal.set_uid,
             "current": part(journal.current.is_some(), current)?,
@@ -234,7 +268,14 @@ impl<'a> Held<'a> {
                 if let Some(data) = data.as_object_mut() {
                     data.retain(|_, value| !value.is_null());
                 }
-                create(self.api, Resource::ConfigMaps, namespace, &empty(self.target, &data), false).await
+                create(
+                    self.api,
+                    Resource::ConfigMaps,
+                    namespace,
+                    &empty(self.target, &data),
+                    false,
+                )
+                .await
             }
         }
     }
@@ -244,7 +285,12 @@ impl<'a> Held<'a> {
 ///
 /// # Errors
 /// [`Denied`].
-pub async fn record_backup(api: &Api, target: &Target, set_uid: &str, backup: &LastBackup) -> Result<(), Denied> {
+pub async fn record_backup(
+    api: &Api,
+    target: &Target,
+    set_uid: &str,
+    backup: &LastBackup,
+) -> Result<(), Denied> {
     let (name, text) = (name(&target.name), json!(backup).to_string());
     let patch = json!({"data": {"backup": text}});
     let merged = merge(api, Resource::ConfigMaps, &target.namespace, &name, &patch).await;
@@ -252,7 +298,15 @@ pub async fn record_backup(api: &Api, target: &Target, set_uid: &str, backup: &L
         return merged.map(drop);
     }
     let data = json!({"setUid": set_uid, "backup": text});
-    create(api, Resource::ConfigMaps, &target.namespace, &empty(target, &data), false).await.map(drop)
+    create(
+        api,
+        Resource::ConfigMaps,
+        &target.namespace,
+        &empty(target, &data),
+        false,
+    )
+    .await
+    .map(drop)
 }
 
 /// The ConfigMap of a cluster that has none yet.
@@ -273,8 +327,18 @@ impl StoredJournal {
     /// # Errors
     /// It cannot be read.
     pub async fn read(api: &Api, target: &Target) -> Result<Option<Self>, Failure> {
-        match read(api, Resource::ConfigMaps, &target.namespace, &name(&target.name)).await {
-            Ok(map) => Ok(Some(Self { journal: parse(&map), map })),
+        match read(
+            api,
+            Resource::ConfigMaps,
+            &target.namespace,
+            &name(&target.name),
+        )
+        .await
+        {
+            Ok(map) => Ok(Some(Self {
+                journal: parse(&map),
+                map,
+            })),
             Err(Denied::Gone) => Ok(None),
             Err(denied) => Err(failure(denied, target)),
         }
@@ -283,7 +347,9 @@ impl StoredJournal {
     /// Whether there is an operation that keeps others from beginning.
     #[must_use]
     pub fn locks(&self) -> bool {
-        self.journal.as_ref().map_or(true, |journal| journal.current.is_some())
+        self.journal
+            .as_ref()
+            .map_or(true, |journal| journal.current.is_some())
     }
 
     /// The holder, as far as it can be read. `None`: no client carries the operation out.
@@ -305,7 +371,13 @@ impl StoredJournal {
     ///
     /// # Errors
     /// Another client has written it since, or it cannot be written.
-    pub async fn give_up(&self, api: &Api, target: &Target, by: &str, at: jiff::Timestamp) -> Result<(), Failure> {
+    pub async fn give_up(
+        &self,
+        api: &Api,
+        target: &Target,
+        by: &str,
+        at: jiff::Timestamp,
+    ) -> Result<(), Failure> {
         let name = name(&target.name);
         let mut data = json!({"current": null, GIVEN_UP: self.map["data"]["current"]});
         if let Ok(journal) = &self.journal {
@@ -335,9 +407,18 @@ impl StoredJournal {
 }
 
 async fn load(api: &Api, target: &Target) -> Result<(Option<String>, Journal), Denied> {
-    match read(api, Resource::ConfigMaps, &target.namespace, &name(&target.name)).await {
+    match read(
+        api,
+        Resource::ConfigMaps,
+        &target.namespace,
+        &name(&target.name),
+    )
+    .await
+    {
         Ok(map) => {
-            let version = map["metadata"]["resourceVersion"].as_str().map(str::to_owned);
+            let version = map["metadata"]["resourceVersion"]
+                .as_str()
+                .map(str::to_owned);
             Ok((version, parse(&map).map_err(Denied::Refused)?))
         }
         Err(Denied::Gone) => Ok((None, Journal::default())),
@@ -361,8 +442,12 @@ pub fn parse(map: &Value) -> Result<Journal, String> {
 }
 
 fn part<T: DeserializeOwned>(data: &Value, name: &str) -> Result<Option<T>, String> {
-    let Some(text) = data[name].as_str() else { return Ok(None) };
-    serde_json::from_str(text).map(Some).map_err(|problem| unparsed(name, &problem))
+    let Some(text) = data[name].as_str() else {
+        return Ok(None);
+    };
+    serde_json::from_str(text)
+        .map(Some)
+        .map_err(|problem| unparsed(name, &problem))
 }
 
 fn operation(stored: Value) -> Result<Operation, String> {
@@ -370,7 +455,9 @@ fn operation(stored: Value) -> Result<Operation, String> {
 }
 
 fn unparsed(name: &str, problem: &serde_json::Error) -> String {
-    format!("`{name}` in the journal cannot be parsed ({problem}); a newer version of this plugin may have written it")
+    format!(
+        "`{name}` in the journal cannot be parsed ({problem}); a newer version of this plugin may have written it"
+    )
 }
 
 fn failure(denied: Denied, target: &Target) -> Failure {
@@ -401,8 +488,13 @@ pub async fn all(api: &Api, namespace: &str) -> Result<Vec<(Target, Journal)>, F
     let maps = list_config_maps(api, namespace, &selector).await?;
     let mut journals = Vec::new();
     for map in maps {
-        let Some(set) = map["metadata"]["labels"]["kubectl-mariadb/set"].as_str() else { continue };
-        let target = Target { namespace: namespace.to_owned(), name: set.to_owned() };
+        let Some(set) = map["metadata"]["labels"]["kubectl-mariadb/set"].as_str() else {
+            continue;
+        };
+        let target = Target {
+            namespace: namespace.to_owned(),
+            name: set.to_owned(),
+        };
         let journal = parse(&map).map_err(|why| failure(Denied::Refused(why), &target))?;
         if journal.current.is_some() || journal.stopped.is_some() || !journal.history.is_empty() {
             journals.push((target, journal));

@@ -31,10 +31,19 @@ impl Hands<'_> {
     /// Tells the operator which server becomes the primary. Once it has moved the primary, its Service for writers is pointed there: the
     /// operator does the same up to 2.4 s later (25.10.4, seen), in which every write fails. Before that moment it would be too early: a
     /// replica that the operator has not connected yet would lack what is written then.
-    pub(super) async fn move_primary(&self, seen: &Snapshot, to: Ordinal, dry_run: bool) -> Result<(), Denied> {
+    pub(super) async fn move_primary(
+        &self,
+        seen: &Snapshot,
+        to: Ordinal,
+        dry_run: bool,
+    ) -> Result<(), Denied> {
         let view = seen.objects.manager.view().ok_or(Denied::Gone)?;
         let is_galera = view.spec.mode == ClusterMode::Galera;
-        let field = if is_galera { "galera/primary/podIndex" } else { "replication/primary/podIndex" };
+        let field = if is_galera {
+            "galera/primary/podIndex"
+        } else {
+            "replication/primary/podIndex"
+        };
         let tell = || self.tell(seen, |spec| spec::put(spec, field, json!(to.0)), dry_run);
         if is_galera || dry_run {
             return tell().await;
@@ -43,8 +52,11 @@ impl Hands<'_> {
         if waits.is_some() {
             acknowledge(self.api, &pod, BRIEF).await?;
         }
-        let flushes =
-            seen.objects.stateful_set.wanted().map(|ordinal| self.flush(PodRef::of(&seen.objects.stateful_set, ordinal)));
+        let flushes = seen
+            .objects
+            .stateful_set
+            .wanted()
+            .map(|ordinal| self.flush(PodRef::of(&seen.objects.stateful_set, ordinal)));
         let flushes = join_all(flushes);
         tell().await?;
         let is_moved = tokio::select! {
@@ -56,7 +68,15 @@ impl Hands<'_> {
         }
         // If one of these fails, the operator does the first soon, and the next step does the second.
         if let Some(from) = view.status.current_primary_index.filter(|from| *from != to) {
-            self.lead(seen, &[format!("{}-primary", view.name)], None, (from, to), false).await.ok();
+            self.lead(
+                seen,
+                &[format!("{}-primary", view.name)],
+                None,
+                (from, to),
+                false,
+            )
+            .await
+            .ok();
         }
         if let Some(before) = waits {
             acknowledge(self.api, &pod, before).await.ok();
@@ -68,7 +88,13 @@ impl Hands<'_> {
     async fn is_moved(&self, view: &OperatorView, to: Ordinal) -> bool {
         let began = Instant::now();
         while began.elapsed() < MOVES {
-            let object = read(self.api, Resource::MariaDbs(view.group), &view.namespace, &view.name).await;
+            let object = read(
+                self.api,
+                Resource::MariaDbs(view.group),
+                &view.namespace,
+                &view.name,
+            )
+            .await;
             if object.is_ok_and(|object| object["status"]["currentPrimaryPodIndex"] == to.0) {
                 return true;
             }
@@ -79,7 +105,9 @@ impl Hands<'_> {
 
     /// Makes a server flush its InnoDB log repeatedly, until this is dropped.
     async fn flush(&self, pod: PodRef) {
-        let Ok(mut connection) = Connection::open(self.api, &pod).await else { return };
+        let Ok(mut connection) = Connection::open(self.api, &pod).await else {
+            return;
+        };
         while connection.tell(FLUSH).await.is_ok() {
             tokio::time::sleep(OFTEN).await;
         }

@@ -72,7 +72,11 @@ impl Preparation<'_> {
         let goal = self.intent.goal();
         let begin = |seen: &Snapshot| {
             let beginning = self.intent.begin(seen, &custody, stopped).map_err(unseen);
-            if self.waited { beginning.map(Beginning::after_waiting) } else { beginning }
+            if self.waited {
+                beginning.map(Beginning::after_waiting)
+            } else {
+                beginning
+            }
         };
         let mut seen = check_for(goal, self.api, self.target, self.depth, None).await?;
         let mut beginning = begin(&seen)?;
@@ -88,10 +92,13 @@ impl Preparation<'_> {
             }
             beginning = begin(&seen)?;
         }
-        let mut prospect = Prospect::of(goal, beginning, seen, journal, &custody).map_err(unseen)?;
+        let mut prospect =
+            Prospect::of(goal, beginning, seen, journal, &custody).map_err(unseen)?;
         if let Prospect::Ready(ready) = &mut prospect {
             for ask in ready.task.asks(&ready.seen) {
-                if let Some(refusal) = Box::pin(self.asked(ask, &ready.seen, &mut ready.plan)).await? {
+                if let Some(refusal) =
+                    Box::pin(self.asked(ask, &ready.seen, &mut ready.plan)).await?
+                {
                     return Ok(Prospect::Refused(refusal));
                 }
             }
@@ -100,17 +107,29 @@ impl Preparation<'_> {
     }
 
     /// The refusal if the check that `ask` names fails.
-    async fn asked(&self, ask: Inquiry, seen: &Snapshot, plan: &mut Plan) -> Result<Option<Refusal>, Failure> {
+    async fn asked(
+        &self,
+        ask: Inquiry,
+        seen: &Snapshot,
+        plan: &mut Plan,
+    ) -> Result<Option<Refusal>, Failure> {
         let limit = self.depth.pod_timeout;
         Ok(match ask {
-            Inquiry::Donors(member) => Box::pin(sst_account::rejected(self.api, seen, member, limit)).await,
+            Inquiry::Donors(member) => {
+                Box::pin(sst_account::rejected(self.api, seen, member, limit)).await
+            }
             Inquiry::Nodes(server) => {
                 let nodes = Box::pin(within(limit, list_nodes(self.api))).await;
-                may_run_elsewhere(seen, server, nodes.known().map_err(|why| unseen(why.clone()))?)
+                may_run_elsewhere(
+                    seen,
+                    server,
+                    nodes.known().map_err(|why| unseen(why.clone()))?,
+                )
             }
-            Inquiry::Statements(server) => {
-                self.activity(seen, plan, server).await.and_then(|activity| scorecard::busy(seen, server, &activity))
-            }
+            Inquiry::Statements(server) => self
+                .activity(seen, plan, server)
+                .await
+                .and_then(|activity| scorecard::busy(seen, server, &activity)),
             Inquiry::Activity { from, to } => {
                 let activity = self.activity(seen, plan, from).await;
                 plan.scorecards = scorecard::scorecards(seen, from, to, activity.as_ref());
@@ -120,13 +139,21 @@ impl Preparation<'_> {
                 let budgets = list_budgets(self.api, Scope::Namespace(&self.target.namespace));
                 let budgets = Box::pin(within(limit, budgets)).await;
                 plan.notes.extend(budget_note(&budgets, seen));
-                budgets.known().ok().and_then(|budgets| never_evicted(seen, plan, budgets))
+                budgets
+                    .known()
+                    .ok()
+                    .and_then(|budgets| never_evicted(seen, plan, budgets))
             }
         })
     }
 
     /// `None`: the plan makes no server read-only.
-    async fn activity(&self, seen: &Snapshot, plan: &Plan, server: Ordinal) -> Option<Fact<Activity>> {
+    async fn activity(
+        &self,
+        seen: &Snapshot,
+        plan: &Plan,
+        server: Ordinal,
+    ) -> Option<Fact<Activity>> {
         plan.steps.iter().find(|step| step.act.makes_read_only())?;
         let pod = PodRef::of(&seen.objects.stateful_set, server);
         Some(Box::pin(activity(self.api, &pod, self.depth.pod_timeout)).await)
@@ -146,10 +173,22 @@ impl Preparation<'_> {
         let mut answers = Vec::new();
         for step in &ready.plan.steps {
             let asks = step.act.nature().tested;
-            answers.push(if asks { Some(Box::pin(hands.act(&step.act, &ready.seen, true)).await.map(drop)) } else { None });
+            answers.push(if asks {
+                Some(
+                    Box::pin(hands.act(&step.act, &ready.seen, true))
+                        .await
+                        .map(drop),
+                )
+            } else {
+                None
+            });
         }
         if let Some(later) = ready.required_later() {
-            answers.push(Some(Box::pin(hands.act(&later, &ready.seen, true)).await.map(drop)));
+            answers.push(Some(
+                Box::pin(hands.act(&later, &ready.seen, true))
+                    .await
+                    .map(drop),
+            ));
         }
         answers
     }
@@ -159,11 +198,17 @@ impl Preparation<'_> {
 ///
 /// # Errors
 /// Another client began one at the same moment, or the journal cannot be written.
-pub async fn take(held: &mut Held<'_>, set: &Value, operation: &Operation) -> Result<(), Unwritten> {
+pub async fn take(
+    held: &mut Held<'_>,
+    set: &Value,
+    operation: &Operation,
+) -> Result<(), Unwritten> {
     let uid = set["metadata"]["uid"].as_str().unwrap_or_default();
     let earlier = held.journal.clone();
     loop {
-        let written = held.write(|journal| journal.begin(uid, operation.clone())).await;
+        let written = held
+            .write(|journal| journal.begin(uid, operation.clone()))
+            .await;
         if !matches!(written, Err(Unwritten::TakenOver(_)))
             || held.refresh().await.is_err()
             || !held.journal.has_yielded_since(&earlier)
@@ -178,7 +223,12 @@ pub async fn take(held: &mut Held<'_>, set: &Value, operation: &Operation) -> Re
 /// # Errors
 /// The journal cannot be read.
 pub async fn stands_still(held: &mut Held<'_>, pace: Pace) -> Result<bool, Failure> {
-    let Some(beat) = held.journal.current.as_ref().map(|operation| (operation.holder.clone(), operation.beat)) else {
+    let Some(beat) = held
+        .journal
+        .current
+        .as_ref()
+        .map(|operation| (operation.holder.clone(), operation.beat))
+    else {
         return Ok(true);
     };
     if beat.0.is_none() {
@@ -191,7 +241,9 @@ pub async fn stands_still(held: &mut Held<'_>, pace: Pace) -> Result<bool, Failu
         match &held.journal.current {
             None => return Ok(true),
             Some(operation) if operation.holder.is_none() => return Ok(true),
-            Some(operation) if (operation.holder.clone(), operation.beat) != beat => return Ok(false),
+            Some(operation) if (operation.holder.clone(), operation.beat) != beat => {
+                return Ok(false);
+            }
             Some(_) => {}
         }
     }
@@ -200,6 +252,13 @@ pub async fn stands_still(held: &mut Held<'_>, pace: Pace) -> Result<bool, Failu
 
 #[must_use]
 pub fn unseen(why: Why) -> Failure {
-    let kind = if matches!(why, Why::Forbidden(_)) { Kind::Forbidden } else { Kind::Unreachable };
-    Failure::new(kind, format!("a required fact is unknown: {why}; nothing more was changed"))
+    let kind = if matches!(why, Why::Forbidden(_)) {
+        Kind::Forbidden
+    } else {
+        Kind::Unreachable
+    };
+    Failure::new(
+        kind,
+        format!("a required fact is unknown: {why}; nothing more was changed"),
+    )
 }

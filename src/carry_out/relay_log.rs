@@ -26,8 +26,13 @@ impl Hands<'_> {
     }
 
     /// A connection on which statements about replication apply to the channel of this cluster.
-    pub(super) async fn connect_to_channel(&self, seen: &Snapshot, ordinal: Ordinal) -> Result<Connection, Denied> {
-        let mut connection = Connection::open(self.api, &PodRef::of(&seen.objects.stateful_set, ordinal)).await?;
+    pub(super) async fn connect_to_channel(
+        &self,
+        seen: &Snapshot,
+        ordinal: Ordinal,
+    ) -> Result<Connection, Denied> {
+        let mut connection =
+            Connection::open(self.api, &PodRef::of(&seen.objects.stateful_set, ordinal)).await?;
         for statement in on_channel(seen, ordinal) {
             connection.tell(&statement).await?;
         }
@@ -51,6 +56,12 @@ pub(super) async fn apply(connection: &mut Connection) -> Result<bool, Denied> {
     if !before.sql_running {
         connection.tell("START SLAVE SQL_THREAD").await?;
     }
-    let waited = connection.tell(&format!("SELECT MASTER_GTID_WAIT('{}', {WAITS})", before.gtid_io_pos)).await?;
-    Ok(waited == [[Some("0".to_owned())]] && channel(connection).await?.gtid_io_pos == before.gtid_io_pos)
+    let waited = connection
+        .tell(&format!(
+            "SELECT MASTER_GTID_WAIT('{}', {WAITS})",
+            before.gtid_io_pos
+        ))
+        .await?;
+    Ok(waited == [[Some("0".to_owned())]]
+        && channel(connection).await?.gtid_io_pos == before.gtid_io_pos)
 }

@@ -33,40 +33,82 @@ impl Hands<'_> {
         if services.is_empty() {
             return Ok(());
         }
-        let all = seen.objects.services.known().map_err(|why| Denied::Lost(format!("the Services could not be read: {why}")))?;
-        for service in all.iter().filter(|service| services.contains(&service.name)) {
+        let all = seen
+            .objects
+            .services
+            .known()
+            .map_err(|why| Denied::Lost(format!("the Services could not be read: {why}")))?;
+        for service in all
+            .iter()
+            .filter(|service| services.contains(&service.name))
+        {
             let labels = identity(seen, from).into_iter().zip(identity(seen, to));
-            let changes =
-                labels.filter(|((key, _), _)| service.selector.contains_key(*key)).flat_map(|((key, old), (_, new))| {
+            let changes = labels
+                .filter(|((key, _), _)| service.selector.contains_key(*key))
+                .flat_map(|((key, old), (_, new))| {
                     let path = pointer("/spec/selector", key);
-                    [json!({"op": "test", "path": path, "value": old}), json!({"op": "replace", "path": path, "value": new})]
+                    [
+                        json!({"op": "test", "path": path, "value": old}),
+                        json!({"op": "replace", "path": path, "value": new}),
+                    ]
                 });
             let changes: Vec<Value> = changes.collect();
             if !changes.is_empty() {
-                patch(self.api, Resource::Services, &seen.target.namespace, &service.name, &changes.into(), dry_run).await?;
+                patch(
+                    self.api,
+                    Resource::Services,
+                    &seen.target.namespace,
+                    &service.name,
+                    &changes.into(),
+                    dry_run,
+                )
+                .await?;
             }
         }
         Ok(())
     }
 
-    async fn relabel(&self, seen: &Snapshot, change: &Relabel, dry_run: bool) -> Result<(), Denied> {
-        let pod = seen.members.get(&change.ordinal).and_then(|member| member.pod.as_ref()).ok_or(Denied::Gone)?;
+    async fn relabel(
+        &self,
+        seen: &Snapshot,
+        change: &Relabel,
+        dry_run: bool,
+    ) -> Result<(), Denied> {
+        let pod = seen
+            .members
+            .get(&change.ordinal)
+            .and_then(|member| member.pod.as_ref())
+            .ok_or(Denied::Gone)?;
         let path = pointer("/metadata/labels", &change.key);
         let mut changes = vec![json!({"op": "test", "path": "/metadata/uid", "value": pod.uid})];
         let before = pod.role.as_ref().filter(|label| label.key == change.key);
-        changes.extend(before.map(|label| json!({"op": "test", "path": path, "value": label.value})));
+        changes
+            .extend(before.map(|label| json!({"op": "test", "path": path, "value": label.value})));
         changes.push(match &change.value {
             Some(value) => json!({"op": "add", "path": path, "value": value}),
             None => json!({"op": "remove", "path": path}),
         });
-        patch(self.api, Resource::Pods, &seen.target.namespace, &pod.name, &changes.into(), dry_run).await.map(drop)
+        patch(
+            self.api,
+            Resource::Pods,
+            &seen.target.namespace,
+            &pod.name,
+            &changes.into(),
+            dry_run,
+        )
+        .await
+        .map(drop)
     }
 
     /// Closes the connections of clients to a server that is read-only: they would otherwise not notice that another one is the primary.
     pub(super) async fn dismiss(&self, seen: &Snapshot, ordinal: Ordinal) {
-        let server = seen.members.get(&ordinal).and_then(|member| member.server.known().ok());
+        let server = seen
+            .members
+            .get(&ordinal)
+            .and_then(|member| member.server.known().ok());
         if server.is_some_and(|server| server.read_only)
-            && let Ok(mut connection) = Connection::open(self.api, &PodRef::of(&seen.objects.stateful_set, ordinal)).await
+            && let Ok(mut connection) =
+                Connection::open(self.api, &PodRef::of(&seen.objects.stateful_set, ordinal)).await
         {
             // A client that stays connected gets errors until it connects anew.
             release(&mut connection).await.ok();

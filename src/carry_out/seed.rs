@@ -32,16 +32,25 @@ impl Hands<'_> {
         let (namespace, pod) = (&set.namespace, ordinal.pod(&set.name));
         let mut made = BTreeMap::new();
         for template in set.server_templates() {
-            let model = read(self.api, Resource::Claims, namespace, &format!("{template}-{}", like.pod(&set.name))).await?;
+            let model = read(
+                self.api,
+                Resource::Claims,
+                namespace,
+                &format!("{template}-{}", like.pod(&set.name)),
+            )
+            .await?;
             let asked = claim(self.set, template, &pod, &model, mark).map_err(Denied::Refused)?;
             let name = format!("{template}-{pod}");
-            let stored = match create(self.api, Resource::Claims, namespace, &asked, dry_run).await {
+            let stored = match create(self.api, Resource::Claims, namespace, &asked, dry_run).await
+            {
                 // A PVC that existed before is deleted first.
                 Err(Denied::Exists) if dry_run => continue,
                 Err(Denied::Exists) => {
                     let found = read(self.api, Resource::Claims, namespace, &name).await?;
                     if found["metadata"]["annotations"][MADE_BY] != mark {
-                        let words = format!("there is a PVC {name} that did not exist when this operation began");
+                        let words = format!(
+                            "there is a PVC {name} that did not exist when this operation began"
+                        );
                         return Err(Denied::Refused(words));
                     }
                     found
@@ -52,8 +61,11 @@ impl Hands<'_> {
                 continue;
             }
             let uid = stored["metadata"]["uid"].as_str();
-            let uid =
-                uid.ok_or_else(|| Denied::Lost(format!("the response of the API server contains no uid of the PVC {name}")))?;
+            let uid = uid.ok_or_else(|| {
+                Denied::Lost(format!(
+                    "the response of the API server contains no uid of the PVC {name}"
+                ))
+            })?;
             made.insert(name, uid.to_owned());
         }
         Ok(made)
@@ -69,7 +81,10 @@ impl Hands<'_> {
         dry_run: bool,
     ) -> Result<(), Denied> {
         let set = &seen.objects.stateful_set;
-        let helper = self.template(set).seeder(ordinal, datadir, address(seen, donor)?).map_err(Denied::Refused)?;
+        let helper = self
+            .template(set)
+            .seeder(ordinal, datadir, address(seen, donor)?)
+            .map_err(Denied::Refused)?;
         let seed_donor = SeedDonor {
             api: self.api,
             pod: PodRef::of(set, donor),
@@ -90,23 +105,58 @@ impl Hands<'_> {
         dry_run: bool,
     ) -> Result<(), Denied> {
         let set = &seen.objects.stateful_set;
-        let known = seen.members.get(&donor).and_then(|member| member.server.known().ok());
+        let known = seen
+            .members
+            .get(&donor)
+            .and_then(|member| member.server.known().ok());
         let replicates = known.map(|server| !server.channels.is_empty());
-        let replicates = replicates.ok_or_else(|| Denied::Lost(format!("{} does not respond now", donor.pod(&set.name))))?;
-        let task = Renewal::Copy { from: address(seen, donor)?, mark, is_primary: !replicates };
-        let helper = self.template(set).renewer(ordinal, placed(seen, ordinal), datadir, task).map_err(Denied::Refused)?;
-        let seed_donor =
-            SeedDonor { api: self.api, pod: PodRef::of(set, donor), datadir, replicates, source_file: source_file(seen, donor) };
+        let replicates = replicates.ok_or_else(|| {
+            Denied::Lost(format!("{} does not respond now", donor.pod(&set.name)))
+        })?;
+        let task = Renewal::Copy {
+            from: address(seen, donor)?,
+            mark,
+            is_primary: !replicates,
+        };
+        let helper = self
+            .template(set)
+            .renewer(ordinal, placed(seen, ordinal), datadir, task)
+            .map_err(Denied::Refused)?;
+        let seed_donor = SeedDonor {
+            api: self.api,
+            pod: PodRef::of(set, donor),
+            datadir,
+            replicates,
+            source_file: source_file(seen, donor),
+        };
         self.send(set, &seed_donor, &helper, dry_run).await
     }
 
     /// Has a server send its data to a helper pod.
-    async fn send(&self, set: &StatefulSet, seed_donor: &SeedDonor<'_>, helper: &Helper, dry_run: bool) -> Result<(), Denied> {
-        let Some(pods) = self.helpers(set, std::slice::from_ref(helper), dry_run).await? else { return Ok(()) };
+    async fn send(
+        &self,
+        set: &StatefulSet,
+        seed_donor: &SeedDonor<'_>,
+        helper: &Helper,
+        dry_run: bool,
+    ) -> Result<(), Denied> {
+        let Some(pods) = self
+            .helpers(set, std::slice::from_ref(helper), dry_run)
+            .await?
+        else {
+            return Ok(());
+        };
         // A primary may still know what it replicated from: a former primary without an account needs that.
-        let follows = if seed_donor.replicates { Some(seed_donor.follows().await?) } else { seed_donor.follows().await.ok() };
+        let follows = if seed_donor.replicates {
+            Some(seed_donor.follows().await?)
+        } else {
+            seed_donor.follows().await.ok()
+        };
         done(
-            pods.beside(helper, |taker| seed_donor.give(taker, &set.namespace, follows.as_ref())).await,
+            pods.beside(helper, |taker| {
+                seed_donor.give(taker, &set.namespace, follows.as_ref())
+            })
+            .await,
             &helper.ordinal.pod(&set.name),
         )
     }
@@ -122,11 +172,19 @@ impl Hands<'_> {
     ) -> Result<(), Denied> {
         let set = &seen.objects.stateful_set;
         let task = mark.map_or(Renewal::Discard, |mark| Renewal::Place { mark });
-        let helper = self.template(set).renewer(ordinal, placed(seen, ordinal), datadir, task).map_err(Denied::Refused)?;
+        let helper = self
+            .template(set)
+            .renewer(ordinal, placed(seen, ordinal), datadir, task)
+            .map_err(Denied::Refused)?;
         if mark.is_some() && !dry_run {
             self.is_parked(seen, ordinal).await?;
         }
-        let Some(pods) = self.helpers(set, std::slice::from_ref(&helper), dry_run).await? else { return Ok(()) };
+        let Some(pods) = self
+            .helpers(set, std::slice::from_ref(&helper), dry_run)
+            .await?
+        else {
+            return Ok(());
+        };
         let log = pods.beside(&helper, |_| std::future::ready(Ok(()))).await;
         done(log, &ordinal.pod(&set.name))
     }
@@ -134,7 +192,11 @@ impl Hands<'_> {
 
 /// The address of the pod that is copied.
 fn address(seen: &Snapshot, donor: Ordinal) -> Result<&str, Denied> {
-    let ip = seen.members.get(&donor).and_then(|member| member.pod.as_ref()).and_then(|pod| pod.ip.as_deref());
+    let ip = seen
+        .members
+        .get(&donor)
+        .and_then(|member| member.pod.as_ref())
+        .and_then(|pod| pod.ip.as_deref());
     ip.ok_or_else(|| Denied::Lost(format!("{} has no IP address now", seen.pod_name(donor))))
 }
 
@@ -158,25 +220,52 @@ impl SeedDonor<'_> {
     fn script(&self, settings: &[(&str, &str)], call: &str) -> String {
         in_pod::script(
             self.api,
-            &[&[("home", self.datadir), ("source_file", &self.source_file)], settings].concat(),
+            &[
+                &[("home", self.datadir), ("source_file", &self.source_file)],
+                settings,
+            ]
+            .concat(),
             &[FOLLOW, COPY, DONOR],
             call,
         )
     }
 
     async fn follows(&self) -> Result<Follows, Denied> {
-        follows(self.api, &self.pod, &self.script(&[], "is_in_one_place\nfollows")).await
+        follows(
+            self.api,
+            &self.pod,
+            &self.script(&[], "is_in_one_place\nfollows"),
+        )
+        .await
     }
 
     /// Sends first the replication source, then the data. The log of the receiving helper shows whether everything has arrived.
-    async fn give(&self, taker: Pod, namespace: &str, follows: Option<&Follows>) -> Result<(), Why> {
-        let to = PodRef { namespace: namespace.to_owned(), name: taker.name.clone(), container: CONTAINER.to_owned() };
-        let ip = taker.ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", taker.name)))?;
+    async fn give(
+        &self,
+        taker: Pod,
+        namespace: &str,
+        follows: Option<&Follows>,
+    ) -> Result<(), Why> {
+        let to = PodRef {
+            namespace: namespace.to_owned(),
+            name: taker.name.clone(),
+            container: CONTAINER.to_owned(),
+        };
+        let ip = taker
+            .ip
+            .ok_or_else(|| Why::Failed(format!("{} has no IP address", taker.name)))?;
         if let Some(follows) = follows {
             write_source_file(self.api, &to, self.datadir, follows).await?;
         }
         let script = self.script(&[("to", &way_to(&ip))], "give");
-        match run(self.api, &self.pod, script.as_bytes(), HelperKind::Seed.lifetime()).await {
+        match run(
+            self.api,
+            &self.pod,
+            script.as_bytes(),
+            HelperKind::Seed.lifetime(),
+        )
+        .await
+        {
             // If the connection of the exec broke, the copy may still continue.
             Ok(_) | Err(Broken::Lost(_)) => Ok(()),
             Err(broken) => Err(broken.why(&self.pod.name)),
@@ -185,9 +274,16 @@ impl SeedDonor<'_> {
 }
 
 /// Writes the file to the directory of the copy, before the copy arrives. The size is sent first: older exec protocols cannot close stdin.
-async fn write_source_file(api: &Api, to: &PodRef, datadir: &str, follows: &Follows) -> Result<(), Why> {
+async fn write_source_file(
+    api: &Api,
+    to: &PodRef,
+    datadir: &str,
+    follows: &Follows,
+) -> Result<(), Why> {
     let seed = format!("{datadir}/.kubectl-mariadb-seed");
-    let mut script = in_pod::settings(&[("seed", &seed), ("size", &follows.file().len().to_string())]).into_bytes();
+    let mut script =
+        in_pod::settings(&[("seed", &seed), ("size", &follows.file().len().to_string())])
+            .into_bytes();
     script.extend_from_slice(
         b"umask 077\n\
           while [ ! -d \"$seed\" ]; do sleep 0.2; done\n\
@@ -195,5 +291,8 @@ async fn write_source_file(api: &Api, to: &PodRef, datadir: &str, follows: &Foll
           --go\n",
     );
     script.extend_from_slice(follows.file());
-    run(api, to, &script, FOLLOWS).await.map(drop).map_err(|broken| broken.why(&to.name))
+    run(api, to, &script, FOLLOWS)
+        .await
+        .map(drop)
+        .map_err(|broken| broken.why(&to.name))
 }

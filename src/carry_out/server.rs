@@ -48,7 +48,9 @@ pub(super) async fn convert(api: &Api, pod: &PodRef, datadir: &str) -> Result<()
     script::append(&mut script, script::CLIENT);
     script.push_str(CONVERT);
     let converted = run(api, pod, script.as_bytes(), CONVERSION).await;
-    converted.map(drop).map_err(|broken| broken.denied(&format!("mariadb-upgrade in {}", pod.name)))
+    converted
+        .map(drop)
+        .map_err(|broken| broken.denied(&format!("mariadb-upgrade in {}", pod.name)))
 }
 
 /// Makes the server of `pod` writable.
@@ -64,7 +66,14 @@ pub(super) async fn open(api: &Api, pod: &PodRef) -> Result<(), Denied> {
 /// # Errors
 /// [`Denied`].
 pub(super) async fn acknowledge(api: &Api, pod: &PodRef, milliseconds: u64) -> Result<(), Denied> {
-    told(api, pod, &[&format!("SET GLOBAL rpl_semi_sync_master_timeout = {milliseconds}")]).await
+    told(
+        api,
+        pod,
+        &[&format!(
+            "SET GLOBAL rpl_semi_sync_master_timeout = {milliseconds}"
+        )],
+    )
+    .await
 }
 
 /// Makes the server of `pod` read-only, because another one is the primary.
@@ -92,7 +101,11 @@ pub(super) async fn close(api: &Api, pod: &PodRef) -> Result<(), Denied> {
 }
 
 /// Runs statements that can be repeated without harm, up to the first that fails.
-pub(super) async fn told(api: &Api, pod: &PodRef, statements: &[impl AsRef<str>]) -> Result<(), Denied> {
+pub(super) async fn told(
+    api: &Api,
+    pod: &PodRef,
+    statements: &[impl AsRef<str>],
+) -> Result<(), Denied> {
     in_time(async {
         let mut connection = Connection::open(api, pod).await?;
         for statement in statements {
@@ -105,9 +118,14 @@ pub(super) async fn told(api: &Api, pod: &PodRef, statements: &[impl AsRef<str>]
 }
 
 /// The result of `telling`, with a time limit.
-pub(super) async fn in_time(telling: impl Future<Output = Result<(), Denied>>) -> Result<(), Denied> {
+pub(super) async fn in_time(
+    telling: impl Future<Output = Result<(), Denied>>,
+) -> Result<(), Denied> {
     match tokio::time::timeout(OPENING, telling).await {
         Ok(told) => told,
-        Err(_) => Err(Denied::Lost(format!("no response within {} s", OPENING.as_secs()))),
+        Err(_) => Err(Denied::Lost(format!(
+            "no response within {} s",
+            OPENING.as_secs()
+        ))),
     }
 }

@@ -14,7 +14,9 @@ pub fn put(spec: &mut Value, path: &str, value: Value) -> Changed {
     let mut field = spec;
     for name in path.split('/') {
         if !field.is_object() && !field.is_null() {
-            return Err(format!("spec/{path} cannot be set: one of the fields around it is no object"));
+            return Err(format!(
+                "spec/{path} cannot be set: one of the fields around it is no object"
+            ));
         }
         field = &mut field[name];
     }
@@ -52,7 +54,11 @@ pub fn steering(spec: &mut Value, is: &OperatorSpec, to: &Steering) -> Changed {
     }
     match &to.force {
         force if is.force_bootstrap_in == *force => {}
-        Some(pod) => put(spec, "galera/recovery/forceClusterBootstrapInPod", json!(pod))?,
+        Some(pod) => put(
+            spec,
+            "galera/recovery/forceClusterBootstrapInPod",
+            json!(pod),
+        )?,
         None => remove(spec, "/galera/recovery", "forceClusterBootstrapInPod"),
     }
     Ok(())
@@ -67,18 +73,33 @@ pub fn told(spec: &mut Value, from: &Rollout, to: &Rollout) -> Changed {
         put(spec, "updateStrategy/type", json!(to.strategy))?;
     }
     if from.partition != to.partition || from.strategy != to.strategy {
-        put(spec, "updateStrategy/rollingUpdate", json!({"partition": to.partition}))?;
+        put(
+            spec,
+            "updateStrategy/rollingUpdate",
+            json!({"partition": to.partition}),
+        )?;
     }
     Ok(())
 }
 
 /// Sets image and partition. Other containers that had the image of the server get the new one, too. If the spec had no `rollingUpdate`
 /// before, the field is removed again when the partition is 0.
-pub fn rollout(spec: &mut Value, server: &str, written: &Written, from: &Rollout, to: &Rollout) -> Changed {
+pub fn rollout(
+    spec: &mut Value,
+    server: &str,
+    written: &Written,
+    from: &Rollout,
+    to: &Rollout,
+) -> Changed {
     if from.image != to.image {
         let mut found = false;
         for field in ["/template/spec/containers", "/template/spec/initContainers"] {
-            for container in spec.pointer_mut(field).and_then(Value::as_array_mut).into_iter().flatten() {
+            for container in spec
+                .pointer_mut(field)
+                .and_then(Value::as_array_mut)
+                .into_iter()
+                .flatten()
+            {
                 let name = container["name"].as_str().unwrap_or_default();
                 found |= name == server;
                 if name == server || written.same_image.contains(name) {
@@ -93,10 +114,18 @@ pub fn rollout(spec: &mut Value, server: &str, written: &Written, from: &Rollout
     if from.partition == to.partition {
         return Ok(());
     }
-    put(spec, "updateStrategy/rollingUpdate/partition", json!(to.partition))?;
+    put(
+        spec,
+        "updateStrategy/rollingUpdate/partition",
+        json!(to.partition),
+    )?;
     // What another client has added stays. API servers that know `maxUnavailable` add its default.
     let rolling = &spec["updateStrategy"]["rollingUpdate"];
-    let is_ours = [json!({"partition": 0}), json!({"partition": 0, "maxUnavailable": 1})].contains(rolling);
+    let is_ours = [
+        json!({"partition": 0}),
+        json!({"partition": 0, "maxUnavailable": 1}),
+    ]
+    .contains(rolling);
     if written.no_rolling_update && is_ours {
         remove(spec, "/updateStrategy", "rollingUpdate");
     }
@@ -122,7 +151,11 @@ mod tests {
     }
 
     fn at(image: &str, partition: u32) -> Rollout {
-        Rollout { image: image.to_owned(), partition, strategy: None }
+        Rollout {
+            image: image.to_owned(),
+            partition,
+            strategy: None,
+        }
     }
 
     #[test]
@@ -130,25 +163,58 @@ mod tests {
         let same_image = BTreeSet::from(["backup", "clone"].map(str::to_owned));
         for (strategy, no_rolling_update) in [
             (json!({"type": "RollingUpdate"}), true),
-            (json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}), false),
-            (json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1, "partition": 0}}), false),
+            (
+                json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}),
+                false,
+            ),
+            (
+                json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1, "partition": 0}}),
+                false,
+            ),
         ] {
             let mut spec = bare();
             spec["updateStrategy"] = strategy;
             let before = spec.clone();
-            let written = Written { no_rolling_update, same_image: same_image.clone(), ..Written::default() };
-            rollout(&mut spec, "mariadb", &written, &at("mariadb:11.4", 0), &at("mariadb:11.8", 3)).unwrap();
+            let written = Written {
+                no_rolling_update,
+                same_image: same_image.clone(),
+                ..Written::default()
+            };
+            rollout(
+                &mut spec,
+                "mariadb",
+                &written,
+                &at("mariadb:11.4", 0),
+                &at("mariadb:11.8", 3),
+            )
+            .unwrap();
             assert_eq!(spec["updateStrategy"]["rollingUpdate"]["partition"], 3);
             let images: Vec<&Value> = ["containers", "initContainers"]
                 .iter()
                 .flat_map(|field| spec["template"]["spec"][field].as_array().unwrap())
                 .map(|container| &container["image"])
                 .collect();
-            assert_eq!(images, ["mariadb:11.8", "mariadb:11.8", "mariadb:11.8", "busybox:1"]);
-            rollout(&mut spec, "mariadb", &written, &at("mariadb:11.8", 3), &at("mariadb:11.4", 0)).unwrap();
+            assert_eq!(
+                images,
+                ["mariadb:11.8", "mariadb:11.8", "mariadb:11.8", "busybox:1"]
+            );
+            rollout(
+                &mut spec,
+                "mariadb",
+                &written,
+                &at("mariadb:11.8", 3),
+                &at("mariadb:11.4", 0),
+            )
+            .unwrap();
             assert_eq!(spec, before);
         }
-        let missing = rollout(&mut bare(), "db", &Written::default(), &at("mariadb:11.4", 0), &at("mariadb:11.8", 3));
+        let missing = rollout(
+            &mut bare(),
+            "db",
+            &Written::default(),
+            &at("mariadb:11.4", 0),
+            &at("mariadb:11.8", 3),
+        );
         assert_eq!(missing.unwrap_err(), "the pod template has no container db");
     }
 
@@ -159,10 +225,28 @@ mod tests {
             if !no_ordinals {
                 spec["ordinals"] = ordinals;
             }
-            let (before, written) = (spec.clone(), Written { no_ordinals, ..Written::default() });
-            let (all, above) = (Range { start: 0, replicas: 3 }, Range { start: 2, replicas: 1 });
+            let (before, written) = (
+                spec.clone(),
+                Written {
+                    no_ordinals,
+                    ..Written::default()
+                },
+            );
+            let (all, above) = (
+                Range {
+                    start: 0,
+                    replicas: 3,
+                },
+                Range {
+                    start: 2,
+                    replicas: 1,
+                },
+            );
             range(&mut spec, &written, all, above).unwrap();
-            assert_eq!((&spec["ordinals"]["start"], &spec["replicas"]), (&json!(2), &json!(1)));
+            assert_eq!(
+                (&spec["ordinals"]["start"], &spec["replicas"]),
+                (&json!(2), &json!(1))
+            );
             range(&mut spec, &written, above, all).unwrap();
             assert_eq!(spec, before);
         }
@@ -172,9 +256,21 @@ mod tests {
     fn optional_objects_around_a_field_are_made() {
         let mut spec = json!({"replicas": 3, "name": "db"});
         put(&mut spec, "replication/primary/podIndex", json!(1)).unwrap();
-        put(&mut spec, "persistentVolumeClaimRetentionPolicy/whenScaled", json!("Retain")).unwrap();
-        told(&mut spec, &at("mariadb:11.4", 0), &Rollout { strategy: Some("RollingUpdate".to_owned()), ..at("mariadb:11.8", 2) })
-            .unwrap();
+        put(
+            &mut spec,
+            "persistentVolumeClaimRetentionPolicy/whenScaled",
+            json!("Retain"),
+        )
+        .unwrap();
+        told(
+            &mut spec,
+            &at("mariadb:11.4", 0),
+            &Rollout {
+                strategy: Some("RollingUpdate".to_owned()),
+                ..at("mariadb:11.8", 2)
+            },
+        )
+        .unwrap();
         let expected = json!({
             "replicas": 3, "name": "db", "image": "mariadb:11.8", "replication": {"primary": {"podIndex": 1}},
             "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Retain"},

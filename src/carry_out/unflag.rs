@@ -21,5 +21,7 @@ state=$(sed 's/^\(safe_to_bootstrap:[[:space:]]*\)1/\10/' "$file") && printf '%s
 pub(super) async fn unflag(api: &Api, pod: &PodRef, datadir: &str) -> Result<(), Denied> {
     let script = format!("{}{SCRIPT}", settings(&[("datadir", datadir)]));
     let written = run(api, pod, script.as_bytes(), LIMIT).await;
-    written.map(drop).map_err(|broken| broken.denied(&format!("writing grastate.dat of {}", pod.name)))
+    written
+        .map(drop)
+        .map_err(|broken| broken.denied(&format!("writing grastate.dat of {}", pod.name)))
 }

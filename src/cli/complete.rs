@@ -19,7 +19,10 @@ pub struct Suggestion {
 
 impl Suggestion {
     pub fn new(word: impl Into<String>, meaning: impl Into<String>) -> Self {
-        Self { word: word.into(), meaning: meaning.into() }
+        Self {
+            word: word.into(),
+            meaning: meaning.into(),
+        }
     }
 }
 
@@ -67,11 +70,21 @@ pub const KUBECTLS_NAME: &str = "kubectl_complete-mariadb";
 pub fn asked(args: &[OsString]) -> Option<Vec<String>> {
     let (program, words) = args.split_first()?;
     let words = match words.first().and_then(|word| word.to_str()) {
-        _ if Path::new(program).file_stem().is_some_and(|name| name == KUBECTLS_NAME) => words,
+        _ if Path::new(program)
+            .file_stem()
+            .is_some_and(|name| name == KUBECTLS_NAME) =>
+        {
+            words
+        }
         Some("__complete" | "__completeNoDesc") => &words[1..],
         _ => return None,
     };
-    Some(words.iter().map(|word| word.to_string_lossy().into_owned()).collect())
+    Some(
+        words
+            .iter()
+            .map(|word| word.to_string_lossy().into_owned())
+            .collect(),
+    )
 }
 
 /// Which names an argument takes, by its id.
@@ -134,11 +147,23 @@ struct OnlyConnection {
 pub fn place(words: &[String]) -> CursorContext {
     let mut command = Request::command();
     command.build();
-    let (last, before) = words.split_last().map_or(("", words), |(last, before)| (last.as_str(), before));
-    let mut walk = Walk { command: &command, waiting: None, flags: Vec::new(), positionals: 0, only_positionals: false };
+    let (last, before) = words
+        .split_last()
+        .map_or(("", words), |(last, before)| (last.as_str(), before));
+    let mut walk = Walk {
+        command: &command,
+        waiting: None,
+        flags: Vec::new(),
+        positionals: 0,
+        only_positionals: false,
+    };
     before.iter().for_each(|word| walk.step(word));
     let (what, begun) = walk.under_cursor(last);
-    CursorContext { what, begun: begun.to_owned(), connection: walk.connection() }
+    CursorContext {
+        what,
+        begun: begun.to_owned(),
+        connection: walk.connection(),
+    }
 }
 
 /// How far the line has been understood.
@@ -161,7 +186,10 @@ impl<'a> Walk<'a> {
             self.only_positionals = true;
         } else if let Some(long) = word.strip_prefix("--").filter(|_| !self.only_positionals) {
             self.long(long);
-        } else if let Some(shorts) = word.strip_prefix('-').filter(|shorts| !self.only_positionals && !shorts.is_empty()) {
+        } else if let Some(shorts) = word
+            .strip_prefix('-')
+            .filter(|shorts| !self.only_positionals && !shorts.is_empty())
+        {
             self.shorts(shorts);
         } else if let Some(verb) = self.verb(word) {
             self.command = verb;
@@ -171,11 +199,17 @@ impl<'a> Walk<'a> {
     }
 
     fn verb(&self, word: &str) -> Option<&'a Command> {
-        if self.positionals > 0 { None } else { self.command.find_subcommand(word) }
+        if self.positionals > 0 {
+            None
+        } else {
+            self.command.find_subcommand(word)
+        }
     }
 
     fn long(&mut self, text: &str) {
-        let (name, value) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value.to_owned())));
+        let (name, value) = text
+            .split_once('=')
+            .map_or((text, None), |(name, value)| (name, Some(value.to_owned())));
         if let Some(flag) = self.flag(name) {
             self.seen(flag, value);
         }
@@ -184,7 +218,13 @@ impl<'a> Walk<'a> {
     /// `-A`, `-Al app=db`, `-nshop`, `-n=shop`.
     fn shorts(&mut self, text: &str) {
         for (at, letter) in text.char_indices() {
-            let Some(flag) = self.command.get_arguments().find(|arg| arg.get_short() == Some(letter)) else { return };
+            let Some(flag) = self
+                .command
+                .get_arguments()
+                .find(|arg| arg.get_short() == Some(letter))
+            else {
+                return;
+            };
             if takes_value(flag) {
                 let rest = &text[at + letter.len_utf8()..];
                 let value = rest.strip_prefix('=').unwrap_or(rest);
@@ -203,7 +243,9 @@ impl<'a> Walk<'a> {
     }
 
     fn flag(&self, name: &str) -> Option<&'a Arg> {
-        self.command.get_arguments().find(|arg| arg.get_long() == Some(name))
+        self.command
+            .get_arguments()
+            .find(|arg| arg.get_long() == Some(name))
     }
 
     fn under_cursor<'w>(&self, word: &'w str) -> (ExpectedWord, &'w str) {
@@ -211,8 +253,13 @@ impl<'a> Walk<'a> {
             return (values(flag), word);
         }
         if word.starts_with('-') && !self.only_positionals {
-            return match word.strip_prefix("--").and_then(|long| long.split_once('=')) {
-                Some((name, begun)) => (self.flag(name).map_or(ExpectedWord::Nothing, values), begun),
+            return match word
+                .strip_prefix("--")
+                .and_then(|long| long.split_once('='))
+            {
+                Some((name, begun)) => {
+                    (self.flag(name).map_or(ExpectedWord::Nothing, values), begun)
+                }
                 None => (ExpectedWord::Words(self.flags_left()), word),
             };
         }
@@ -222,28 +269,57 @@ impl<'a> Walk<'a> {
         // The last positional may take many values.
         let all: Vec<&Arg> = self.command.get_positionals().collect();
         let many = |arg: &&&Arg| matches!(arg.get_action(), ArgAction::Append);
-        let next = all.get(self.positionals).or_else(|| all.last().filter(many));
+        let next = all
+            .get(self.positionals)
+            .or_else(|| all.last().filter(many));
         (next.map_or(ExpectedWord::Nothing, |arg| values(arg)), word)
     }
 
     /// Flags that may still be given.
     fn flags_left(&self) -> Vec<Suggestion> {
         let once = |arg: &Arg| !matches!(arg.get_action(), ArgAction::Append | ArgAction::Count);
-        let given = |arg: &Arg| self.flags.iter().any(|(flag, _)| flag.get_id() == arg.get_id());
-        let left = self.command.get_arguments().filter(|arg| !arg.is_hide_set()).filter(|arg| !once(arg) || !given(arg));
-        left.filter_map(|arg| Some(Suggestion::new(format!("--{}", arg.get_long()?), meaning(arg.get_help())))).collect()
+        let given = |arg: &Arg| {
+            self.flags
+                .iter()
+                .any(|(flag, _)| flag.get_id() == arg.get_id())
+        };
+        let left = self
+            .command
+            .get_arguments()
+            .filter(|arg| !arg.is_hide_set())
+            .filter(|arg| !once(arg) || !given(arg));
+        left.filter_map(|arg| {
+            Some(Suggestion::new(
+                format!("--{}", arg.get_long()?),
+                meaning(arg.get_help()),
+            ))
+        })
+        .collect()
     }
 
     /// The connection flags among those seen.
     fn connection(&self) -> Option<ConnectionArgs> {
         let ours = OnlyConnection::command();
-        let is_ours = |flag: &Arg| ours.get_arguments().any(|arg| arg.get_id() == flag.get_id());
-        let words = self.flags.iter().filter(|(flag, _)| is_ours(flag)).filter_map(|(flag, value)| {
-            let long = flag.get_long()?;
-            Some(value.as_ref().map_or_else(|| format!("--{long}"), |value| format!("--{long}={value}")))
-        });
+        let is_ours = |flag: &Arg| {
+            ours.get_arguments()
+                .any(|arg| arg.get_id() == flag.get_id())
+        };
+        let words = self
+            .flags
+            .iter()
+            .filter(|(flag, _)| is_ours(flag))
+            .filter_map(|(flag, value)| {
+                let long = flag.get_long()?;
+                Some(
+                    value
+                        .as_ref()
+                        .map_or_else(|| format!("--{long}"), |value| format!("--{long}={value}")),
+                )
+            });
         let matches = ours.clone().try_get_matches_from(words).ok()?;
-        OnlyConnection::from_arg_matches(&matches).ok().map(|parsed| parsed.connection)
+        OnlyConnection::from_arg_matches(&matches)
+            .ok()
+            .map(|parsed| parsed.connection)
     }
 }
 
@@ -253,7 +329,9 @@ fn takes_value(flag: &Arg) -> bool {
 
 fn verbs(command: &Command) -> Vec<Suggestion> {
     let shown = command.get_subcommands().filter(|verb| !verb.is_hide_set());
-    shown.map(|verb| Suggestion::new(verb.get_name(), meaning(verb.get_about()))).collect()
+    shown
+        .map(|verb| Suggestion::new(verb.get_name(), meaning(verb.get_about())))
+        .collect()
 }
 
 fn values(arg: &Arg) -> ExpectedWord {
@@ -267,11 +345,21 @@ fn values(arg: &Arg) -> ExpectedWord {
     if !matches!(arg.get_value_hint(), ValueHint::Unknown | ValueHint::Other) {
         return ExpectedWord::Files;
     }
-    NAMES.iter().find(|(id, _)| arg.get_id() == id).map_or(ExpectedWord::Nothing, |(_, names)| ExpectedWord::Names(*names))
+    NAMES
+        .iter()
+        .find(|(id, _)| arg.get_id() == id)
+        .map_or(ExpectedWord::Nothing, |(_, names)| {
+            ExpectedWord::Names(*names)
+        })
 }
 
 fn meaning(text: Option<&clap::builder::StyledStr>) -> String {
-    text.map(ToString::to_string).unwrap_or_default().lines().next().unwrap_or_default().to_owned()
+    text.map(ToString::to_string)
+        .unwrap_or_default()
+        .lines()
+        .next()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 #[cfg(test)]
@@ -284,7 +372,9 @@ mod tests {
 
     fn words(line: &str) -> Vec<String> {
         match at(line).what {
-            ExpectedWord::Words(words) => words.into_iter().map(|candidate| candidate.word).collect(),
+            ExpectedWord::Words(words) => {
+                words.into_iter().map(|candidate| candidate.word).collect()
+            }
             other => panic!("{line}: {other:?}"),
         }
     }
@@ -300,16 +390,33 @@ mod tests {
     #[test]
     fn it_is_asked_by_name_or_by_the_first_word() {
         let asked = |line: &str| asked(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
-        assert_eq!(asked("/home/me/bin/kubectl_complete-mariadb status "), Some(vec!["status".to_owned(), String::new()]));
+        assert_eq!(
+            asked("/home/me/bin/kubectl_complete-mariadb status "),
+            Some(vec!["status".to_owned(), String::new()])
+        );
         assert_eq!(asked("kubectl_complete-mariadb.exe"), Some(Vec::new()));
-        assert_eq!(asked("kubectl-mariadb __complete sta"), Some(vec!["sta".to_owned()]));
+        assert_eq!(
+            asked("kubectl-mariadb __complete sta"),
+            Some(vec!["sta".to_owned()])
+        );
         assert_eq!(asked("kubectl-mariadb status __complete"), None);
     }
 
     #[test]
     fn positionals_are_names() {
-        for line in ["status ", "status d", "status -n shop ", "status -o json d", "-n shop status --no-exec ", "status -- "] {
-            assert_eq!(at(line).what, ExpectedWord::Names(Names::Clusters), "{line}");
+        for line in [
+            "status ",
+            "status d",
+            "status -n shop ",
+            "status -o json d",
+            "-n shop status --no-exec ",
+            "status -- ",
+        ] {
+            assert_eq!(
+                at(line).what,
+                ExpectedWord::Names(Names::Clusters),
+                "{line}"
+            );
         }
         assert_eq!(at("explain M").what, ExpectedWord::Names(Names::Codes));
         assert_eq!(at("status d").begun, "d");
@@ -319,35 +426,71 @@ mod tests {
 
     #[test]
     fn values_of_flags_are_known_in_every_form() {
-        for line in ["status -n ", "-n ", "status --namespace ", "status --namespace=sh", "status -A -n "] {
-            assert_eq!(at(line).what, ExpectedWord::Names(Names::Namespaces), "{line}");
+        for line in [
+            "status -n ",
+            "-n ",
+            "status --namespace ",
+            "status --namespace=sh",
+            "status -A -n ",
+        ] {
+            assert_eq!(
+                at(line).what,
+                ExpectedWord::Names(Names::Namespaces),
+                "{line}"
+            );
         }
         assert_eq!(at("status --namespace=sh").begun, "sh");
         assert_eq!(at("--context ").what, ExpectedWord::Names(Names::Contexts));
         assert_eq!(at("--kubeconfig ").what, ExpectedWord::Files);
         assert_eq!(at("--token ").what, ExpectedWord::Nothing);
-        assert_eq!(words("status -o "), ["table", "wide", "json", "yaml", "jsonl", "name"]);
-        assert_eq!(words("status --fail-on="), ["info", "warning", "error", "never"]);
+        assert_eq!(
+            words("status -o "),
+            ["table", "wide", "json", "yaml", "jsonl", "name"]
+        );
+        assert_eq!(
+            words("status --fail-on="),
+            ["info", "warning", "error", "never"]
+        );
         // Its value never is a word of its own.
-        assert_eq!(at("status --insecure-skip-tls-verify ").what, ExpectedWord::Names(Names::Clusters));
+        assert_eq!(
+            at("status --insecure-skip-tls-verify ").what,
+            ExpectedWord::Names(Names::Clusters)
+        );
     }
 
     #[test]
     fn flags_are_offered_once() {
         let left = words("status --no-exec -n shop --as-group a -");
         assert!(left.contains(&"--selector".to_owned()) && left.contains(&"--as-group".to_owned()));
-        assert!(!left.contains(&"--no-exec".to_owned()) && !left.contains(&"--namespace".to_owned()));
+        assert!(
+            !left.contains(&"--no-exec".to_owned()) && !left.contains(&"--namespace".to_owned())
+        );
     }
 
     #[test]
     fn connection_flags_before_the_cursor_are_obeyed() {
-        let read = at("-n shop status --context=prod --kubeconfig /k -Al app=db --as-group a --as-group b ");
-        let ConnectionArgs { namespace, context, kubeconfig, impersonate_groups, .. } = read.connection.unwrap();
-        assert_eq!((namespace.as_deref(), context.as_deref()), (Some("shop"), Some("prod")));
+        let read = at(
+            "-n shop status --context=prod --kubeconfig /k -Al app=db --as-group a --as-group b ",
+        );
+        let ConnectionArgs {
+            namespace,
+            context,
+            kubeconfig,
+            impersonate_groups,
+            ..
+        } = read.connection.unwrap();
+        assert_eq!(
+            (namespace.as_deref(), context.as_deref()),
+            (Some("shop"), Some("prod"))
+        );
         assert_eq!(kubeconfig.as_deref(), Some(std::path::Path::new("/k")));
         assert_eq!(impersonate_groups, ["a", "b"]);
         for line in ["status -nshop ", "status -n=shop "] {
-            assert_eq!(at(line).connection.unwrap().namespace.as_deref(), Some("shop"), "{line}");
+            assert_eq!(
+                at(line).connection.unwrap().namespace.as_deref(),
+                Some("shop"),
+                "{line}"
+            );
         }
         assert!(at("status --request-timeout soon ").connection.is_none());
     }
@@ -360,9 +503,18 @@ mod tests {
         let mut left = vec![&command];
         while let Some(command) = left.pop() {
             left.extend(command.get_subcommands());
-            for arg in command.get_arguments().filter(|arg| takes_value(arg) && !arg.is_hide_set()) {
-                let known = values(arg) != ExpectedWord::Nothing || FREE.iter().any(|id| arg.get_id() == id);
-                assert!(known, "completion does not know what {} of {} takes", arg.get_id(), command.get_name());
+            for arg in command
+                .get_arguments()
+                .filter(|arg| takes_value(arg) && !arg.is_hide_set())
+            {
+                let known = values(arg) != ExpectedWord::Nothing
+                    || FREE.iter().any(|id| arg.get_id() == id);
+                assert!(
+                    known,
+                    "completion does not know what {} of {} takes",
+                    arg.get_id(),
+                    command.get_name()
+                );
             }
         }
     }

@@ -9,7 +9,9 @@ use std::time::Duration;
 pub fn parse(text: &str) -> Result<Duration, String> {
     seconds(text)
         .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
-        .ok_or_else(|| "write a duration as 10s, 500ms, 2m or 1h30m; a bare number is seconds".to_owned())
+        .ok_or_else(|| {
+            "write a duration as 10s, 500ms, 2m or 1h30m; a bare number is seconds".to_owned()
+        })
 }
 
 fn seconds(text: &str) -> Option<f64> {
@@ -21,7 +23,9 @@ fn seconds(text: &str) -> Option<f64> {
     while !rest.is_empty() {
         let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
         let (count, tail) = rest.split_at(digits);
-        let end = tail.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(tail.len());
+        let end = tail
+            .find(|c: char| c.is_ascii_digit() || c == '.')
+            .unwrap_or(tail.len());
         let (unit, tail) = tail.split_at(end);
         total += number(count)? * unit_seconds(unit)?;
         rest = tail;
@@ -31,7 +35,9 @@ fn seconds(text: &str) -> Option<f64> {
 
 /// Digits with at most one point: no sign, no exponent, no `inf`.
 fn number(text: &str) -> Option<f64> {
-    let plain = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    let plain = text
+        .bytes()
+        .all(|byte| byte.is_ascii_digit() || byte == b'.');
     text.parse().ok().filter(|_| plain)
 }
 
@@ -62,15 +68,33 @@ mod tests {
             ("1h30m", 5_400_000),
             ("1m30s500ms", 90_500),
         ] {
-            assert_eq!(parse(text), Ok(Duration::from_millis(milliseconds)), "{text}");
+            assert_eq!(
+                parse(text),
+                Ok(Duration::from_millis(milliseconds)),
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn anything_else_is_refused() {
-        for text in
-            ["", "s", "-1", "-1s", "+3", "1e3", "inf", "NaN", "3 s", "3S", "3d", "1..5s", "3s4", "99999999999999999999h", "5m s"]
-        {
+        for text in [
+            "",
+            "s",
+            "-1",
+            "-1s",
+            "+3",
+            "1e3",
+            "inf",
+            "NaN",
+            "3 s",
+            "3S",
+            "3d",
+            "1..5s",
+            "3s4",
+            "99999999999999999999h",
+            "5m s",
+        ] {
             assert!(parse(text).is_err(), "{text}");
         }
     }

@@ -118,7 +118,14 @@ impl From<&ConnectionArgs> for ConnectionFlags {
 #[command(next_help_heading = "Output")]
 pub struct Output {
     /// Output format
-    #[arg(short = 'o', long = "output", global = true, value_name = "FORMAT", value_enum, default_value_t)]
+    #[arg(
+        short = 'o',
+        long = "output",
+        global = true,
+        value_name = "FORMAT",
+        value_enum,
+        default_value_t
+    )]
     pub format: Format,
     /// Omit the header lines of tables
     #[arg(long, global = true)]

@@ -54,7 +54,12 @@ pub struct Request {
     )]
     pub pod_timeout: Duration,
     /// Secret with the password of the server's root account, as secret/NAME:KEY, if the container has none
-    #[arg(long, global = true, value_name = "SECRET", help_heading = "Connection")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "SECRET",
+        help_heading = "Connection"
+    )]
     pub password_from: Option<SecretKey>,
     /// Whether the command line has `--timeout`.
     #[arg(skip)]
@@ -138,12 +143,18 @@ impl EarlyExit {
             return unknown_verb(verb, self.suggestion());
         }
         let text = self.0.render();
-        if colour { text.ansi().to_string() } else { text.to_string() }
+        if colour {
+            text.ansi().to_string()
+        } else {
+            text.to_string()
+        }
     }
 
     fn unknown_verb(&self) -> Option<&str> {
         match self.0.get(ContextKind::InvalidSubcommand) {
-            Some(ContextValue::String(verb)) if self.0.kind() == ErrorKind::InvalidSubcommand => Some(verb),
+            Some(ContextValue::String(verb)) if self.0.kind() == ErrorKind::InvalidSubcommand => {
+                Some(verb)
+            }
             _ => None,
         }
     }
@@ -152,7 +163,11 @@ impl EarlyExit {
     fn suggestion(&self) -> Option<&str> {
         match self.0.get(ContextKind::SuggestedSubcommand) {
             // The last one is the most similar.
-            Some(ContextValue::Strings(verbs)) => verbs.iter().rev().map(String::as_str).find(|verb| READS.contains(verb)),
+            Some(ContextValue::Strings(verbs)) => verbs
+                .iter()
+                .rev()
+                .map(String::as_str)
+                .find(|verb| READS.contains(verb)),
             _ => None,
         }
     }
@@ -181,28 +196,48 @@ fn unknown_verb(verb: &str, meant: Option<&str>) -> String {
         Some(meant) => format!("did you mean 'kubectl mariadb {meant}'?"),
         None => format!("if '{verb}' is the name of a cluster: kubectl mariadb status {verb}"),
     };
-    format!("error: '{verb}' is not a command of kubectl mariadb\n\nhint: {hint}\nall commands: kubectl mariadb --help\n")
+    format!(
+        "error: '{verb}' is not a command of kubectl mariadb\n\nhint: {hint}\nall commands: kubectl mariadb --help\n"
+    )
 }
 
 /// Reads a command line; `width` wraps the help text.
 ///
 /// # Errors
 /// [`EarlyExit`]: there is a text to print and nothing to run.
-pub fn parse(args: impl IntoIterator<Item = OsString>, width: Option<u16>) -> Result<Request, EarlyExit> {
+pub fn parse(
+    args: impl IntoIterator<Item = OsString>,
+    width: Option<u16>,
+) -> Result<Request, EarlyExit> {
     let args: Vec<OsString> = args.into_iter().collect();
     let command = manual::command(width.map_or(80, usize::from).clamp(60, 100));
     // clap copies the global options into every command, which is half of the work for a line that names none, such as `--help`.
-    let names_command = args.iter().any(|arg| arg == "help" || command.find_subcommand(arg).is_some());
-    let command = if names_command { command } else { command.mut_args(|arg| arg.global(false)) };
+    let names_command = args
+        .iter()
+        .any(|arg| arg == "help" || command.find_subcommand(arg).is_some());
+    let command = if names_command {
+        command
+    } else {
+        command.mut_args(|arg| arg.global(false))
+    };
     // How long a dump takes depends on its size alone.
-    let mut command = command.mut_subcommand("restore", |restore| restore.mut_arg("timeout", |limit| limit.default_value("0")));
+    let mut command = command.mut_subcommand("restore", |restore| {
+        restore.mut_arg("timeout", |limit| limit.default_value("0"))
+    });
     let mut matches = command.try_get_matches_from_mut(args).map_err(EarlyExit)?;
     if matches.subcommand_name() == Some(manual::OPTIONS) {
-        matches = command.try_get_matches_from_mut([manual::OPTIONS, manual::OPTIONS, "--help"]).map_err(EarlyExit)?;
+        matches = command
+            .try_get_matches_from_mut([manual::OPTIONS, manual::OPTIONS, "--help"])
+            .map_err(EarlyExit)?;
     }
-    let mut commands = std::iter::successors(Some(&matches), |matches| Some(matches.subcommand()?.1));
+    let mut commands =
+        std::iter::successors(Some(&matches), |matches| Some(matches.subcommand()?.1));
     let has_timeout = commands.any(|matches| {
-        matches.ids().any(|id| id == "timeout") && matches.value_source("timeout") == Some(ValueSource::CommandLine)
+        matches.ids().any(|id| id == "timeout")
+            && matches.value_source("timeout") == Some(ValueSource::CommandLine)
     });
-    Ok(Request { has_timeout, ..Request::from_arg_matches(&matches).map_err(EarlyExit)? })
+    Ok(Request {
+        has_timeout,
+        ..Request::from_arg_matches(&matches).map_err(EarlyExit)?
+    })
 }

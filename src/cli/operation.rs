@@ -239,7 +239,12 @@ pub struct ScaleArgs {
     #[arg(long, help_heading = "Changes")]
     pub reuse_pvcs: bool,
     /// Accept this loss by --prune-pvcs, exactly as the refusal prints it
-    #[arg(long, value_name = "WHAT", help_heading = "Changes", requires = "prune_pvcs")]
+    #[arg(
+        long,
+        value_name = "WHAT",
+        help_heading = "Changes",
+        requires = "prune_pvcs"
+    )]
     pub accept_data_loss: Vec<String>,
     #[command(flatten)]
     pub whole: Whole,

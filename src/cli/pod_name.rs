@@ -20,7 +20,9 @@ impl FromStr for PodName {
         // The same rule for names as for every other object.
         match name.parse()? {
             TargetName::Any(name) => Ok(Self(name)),
-            TargetName::StatefulSet(_) | TargetName::MariaDb(_) => Err("give POD or pod/NAME".to_owned()),
+            TargetName::StatefulSet(_) | TargetName::MariaDb(_) => {
+                Err("give POD or pod/NAME".to_owned())
+            }
         }
     }
 }

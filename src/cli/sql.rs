@@ -50,7 +50,11 @@ impl FromStr for Dash {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text == "-" { Ok(Self) } else { Err("only - may follow the cluster; statements are given with -e") }
+        if text == "-" {
+            Ok(Self)
+        } else {
+            Err("only - may follow the cluster; statements are given with -e")
+        }
     }
 }
 

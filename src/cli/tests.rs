@@ -50,9 +50,18 @@ fn help_is_on_stdout() {
 #[test]
 fn the_version_is_printed_in_every_format() {
     let version = env!("CARGO_PKG_VERSION");
-    assert_eq!(stdout(&["--version"]), format!("kubectl-mariadb {version}\n"));
-    assert_eq!(stdout(&["version", "--client"]), format!("Client Version: v{version}\n"));
-    assert_eq!(stdout(&["version", "--client", "-o", "name"]), format!("v{version}\n"));
+    assert_eq!(
+        stdout(&["--version"]),
+        format!("kubectl-mariadb {version}\n")
+    );
+    assert_eq!(
+        stdout(&["version", "--client"]),
+        format!("Client Version: v{version}\n")
+    );
+    assert_eq!(
+        stdout(&["version", "--client", "-o", "name"]),
+        format!("v{version}\n")
+    );
     assert_eq!(
         stdout(&["-o", "yaml", "version", "--client"]),
         format!("apiVersion: kubectl-mariadb/v1alpha1\nkind: Version\nclientVersion: v{version}\n")
@@ -61,24 +70,53 @@ fn the_version_is_printed_in_every_format() {
 
 #[test]
 fn mistakes_are_on_stderr_and_say_what_to_do() {
-    let lines = ["explian", "statsu", "orders-db", "version --request-timeout soon", "version -o xml", "explain MDB20l"];
-    let told = lines.map(|line| format!("$ kubectl mariadb {line}\n{}", mistake(&line.split(' ').collect::<Vec<_>>())));
+    let lines = [
+        "explian",
+        "statsu",
+        "orders-db",
+        "version --request-timeout soon",
+        "version -o xml",
+        "explain MDB20l",
+    ];
+    let told = lines.map(|line| {
+        format!(
+            "$ kubectl mariadb {line}\n{}",
+            mistake(&line.split(' ').collect::<Vec<_>>())
+        )
+    });
     assert_snapshot!("mistakes", told.join("\n"));
     assert!(mistake(&[]).contains("Usage: kubectl mariadb"));
 }
 
 #[test]
 fn a_typing_error_never_leads_to_a_command_that_changes_something() {
-    for typed in ["statsu", "strat", "stopp", "star", "scal", "restat", "upgrad", "rebuid", "suspnd", "unsuspnd"] {
+    for typed in [
+        "statsu", "strat", "stopp", "star", "scal", "restat", "upgrad", "rebuid", "suspnd",
+        "unsuspnd",
+    ] {
         let told = mistake(&[typed]);
-        for changes in ["stop", "start", "scale", "restart", "upgrade", "rebuild", "suspend", "unsuspend"] {
+        for changes in [
+            "stop",
+            "start",
+            "scale",
+            "restart",
+            "upgrade",
+            "rebuild",
+            "suspend",
+            "unsuspend",
+        ] {
             assert!(!told.contains(&format!("mariadb {changes}'")), "{told}");
         }
     }
 }
 
 fn parsed(line: &str) -> Result<Request, EarlyExit> {
-    parse(std::iter::once("kubectl-mariadb").chain(line.split(' ')).map(OsString::from), None)
+    parse(
+        std::iter::once("kubectl-mariadb")
+            .chain(line.split(' '))
+            .map(OsString::from),
+        None,
+    )
 }
 
 #[test]
@@ -86,14 +124,29 @@ fn grastate_changes_nothing_by_default() {
     use super::galera::GaleraVerb;
     use super::write::DryRun;
     let grastate = |line: &str| match parsed(line).unwrap().verb {
-        Verb::Galera(super::GaleraArgs { verb: GaleraVerb::Grastate(args) }) => args,
+        Verb::Galera(super::GaleraArgs {
+            verb: GaleraVerb::Grastate(args),
+        }) => args,
         other => panic!("{other:?}"),
     };
     let plain = grastate("galera grastate db");
     assert!(!plain.recover_positions && !plain.write.yes && plain.write.dry_run == DryRun::None);
-    assert_eq!(grastate("galera grastate --dry-run db").write.dry_run, DryRun::Client);
-    assert_eq!(grastate("galera grastate db --dry-run=server -y").write.dry_run, DryRun::Server);
-    for line in ["galera", "galera grastate pod/db-0", "galera grastate db --timeout soon", "galera grastate -A"] {
+    assert_eq!(
+        grastate("galera grastate --dry-run db").write.dry_run,
+        DryRun::Client
+    );
+    assert_eq!(
+        grastate("galera grastate db --dry-run=server -y")
+            .write
+            .dry_run,
+        DryRun::Server
+    );
+    for line in [
+        "galera",
+        "galera grastate pod/db-0",
+        "galera grastate db --timeout soon",
+        "galera grastate -A",
+    ] {
         assert!(parsed(line).is_err(), "{line}");
     }
 }
@@ -105,12 +158,25 @@ fn status_takes_a_target_or_a_choice_of_clusters() {
         other => panic!("{other:?}"),
     };
     assert_eq!(status("status").target, None);
-    assert_eq!(status("status sts/db").target, Some(TargetName::StatefulSet("db".to_owned())));
-    assert_eq!(status("status mariadb/db").target, Some(TargetName::MariaDb("db".to_owned())));
+    assert_eq!(
+        status("status sts/db").target,
+        Some(TargetName::StatefulSet("db".to_owned()))
+    );
+    assert_eq!(
+        status("status mariadb/db").target,
+        Some(TargetName::MariaDb("db".to_owned()))
+    );
     assert!(status("status -A -l app=db --no-exec").no_exec);
     assert_eq!(status("status").fail_on.severity(), Some(Severity::Error));
     assert_eq!(status("status --fail-on never").fail_on.severity(), None);
-    for line in ["status db -A", "status db -l app=db", "status pod/db-0", "status Db", "status a b", "status --fail-on bad"] {
+    for line in [
+        "status db -A",
+        "status db -l app=db",
+        "status pod/db-0",
+        "status Db",
+        "status a b",
+        "status --fail-on bad",
+    ] {
         assert!(parsed(line).unwrap_err().is_mistake(), "{line}");
     }
 }
@@ -118,18 +184,39 @@ fn status_takes_a_target_or_a_choice_of_clusters() {
 #[test]
 fn times_and_switches_have_their_defaults() {
     let request = parsed("status").unwrap();
-    assert_eq!((request.connection.request_timeout.as_secs(), request.pod_timeout.as_secs()), (10, 3));
+    assert_eq!(
+        (
+            request.connection.request_timeout.as_secs(),
+            request.pod_timeout.as_secs()
+        ),
+        (10, 3)
+    );
     let flags = |line: &str| ConnectionFlags::from(&parsed(line).unwrap().connection);
     assert_eq!(flags("status").insecure_skip_tls_verify, None);
-    assert_eq!(flags("status --insecure-skip-tls-verify").insecure_skip_tls_verify, Some(true));
+    assert_eq!(
+        flags("status --insecure-skip-tls-verify").insecure_skip_tls_verify,
+        Some(true)
+    );
     assert_eq!(flags("status --request-timeout 0").request_timeout, None);
-    assert_eq!(flags("status --request-timeout=1m").request_timeout.map(|limit| limit.as_secs()), Some(60));
-    assert_eq!(flags("status --as-group a --as-group b").as_groups, ["a", "b"]);
+    assert_eq!(
+        flags("status --request-timeout=1m")
+            .request_timeout
+            .map(|limit| limit.as_secs()),
+        Some(60)
+    );
+    assert_eq!(
+        flags("status --as-group a --as-group b").as_groups,
+        ["a", "b"]
+    );
 }
 
 #[test]
 fn every_document_has_its_schema() {
-    for args in [&["version", "-o", "json"][..], &["explain", "-o", "json"], &["explain", "MDB201", "-o", "json"]] {
+    for args in [
+        &["version", "-o", "json"][..],
+        &["explain", "-o", "json"],
+        &["explain", "MDB201", "-o", "json"],
+    ] {
         crate::output::schema::check(&stdout(args));
     }
 }
@@ -137,10 +224,20 @@ fn every_document_has_its_schema() {
 #[test]
 fn a_failure_is_a_sentence_for_people_and_a_document_for_machines() {
     let (mut process, captured) = Process::captured(Vec::<String>::new(), Timestamp::UNIX_EPOCH);
-    let output = Output { format: Format::Json, no_headers: false, color: Colour::Auto };
-    let failure =
-        Failure::new(Kind::NotFound, "there is no StatefulSet db in namespace shop").hint("see them with: kubectl get sts");
-    assert_eq!(Printer::new(&mut process, output).fail(&failure), Exit::Failed);
+    let output = Output {
+        format: Format::Json,
+        no_headers: false,
+        color: Colour::Auto,
+    };
+    let failure = Failure::new(
+        Kind::NotFound,
+        "there is no StatefulSet db in namespace shop",
+    )
+    .hint("see them with: kubectl get sts");
+    assert_eq!(
+        Printer::new(&mut process, output).fail(&failure),
+        Exit::Failed
+    );
     assert_eq!(
         captured.stderr(),
         "error: there is no StatefulSet db in namespace shop\n\nhint: see them with: kubectl get sts\n"
@@ -171,7 +268,10 @@ fn a_closed_pipe_is_no_failure() {
             Ok(())
         }
     }
-    for (kind, exit) in [(std::io::ErrorKind::BrokenPipe, Exit::Ok), (std::io::ErrorKind::StorageFull, Exit::Failed)] {
+    for (kind, exit) in [
+        (std::io::ErrorKind::BrokenPipe, Exit::Ok),
+        (std::io::ErrorKind::StorageFull, Exit::Failed),
+    ] {
         let (mut process, captured) = Process::captured(["version"], Timestamp::UNIX_EPOCH);
         process.stdout = Box::new(Closed(kind));
         assert_eq!(crate::run(process), exit);
@@ -187,8 +287,17 @@ fn colours_come_from_the_flag() {
 
 #[test]
 fn a_timeout_is_told_from_the_default_of_the_same_length() {
-    for (line, is_given) in [("m operation resume db --timeout 15m", true), ("m operation resume db", false), ("m status", false)]
-    {
-        assert_eq!(super::parse(line.split(' ').map(Into::into), None).unwrap().has_timeout, is_given, "{line}");
+    for (line, is_given) in [
+        ("m operation resume db --timeout 15m", true),
+        ("m operation resume db", false),
+        ("m status", false),
+    ] {
+        assert_eq!(
+            super::parse(line.split(' ').map(Into::into), None)
+                .unwrap()
+                .has_timeout,
+            is_given,
+            "{line}"
+        );
     }
 }

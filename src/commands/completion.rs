@@ -15,19 +15,39 @@ const PROGRAM: &str = "kubectl-mariadb";
 /// The plugin is not on `path`, another file has the name, or the folder cannot be written.
 pub fn install(path: &str) -> Result<PathBuf, Failure> {
     let program = format!("{PROGRAM}{EXE_SUFFIX}");
-    let folder = split_paths(path).find(|folder| folder.join(&program).is_file()).ok_or_else(|| {
-        Failure::new(Kind::NotFound, format!("{PROGRAM} is in no folder of PATH, so kubectl does not find it"))
+    let folder = split_paths(path)
+        .find(|folder| folder.join(&program).is_file())
+        .ok_or_else(|| {
+            Failure::new(
+                Kind::NotFound,
+                format!("{PROGRAM} is in no folder of PATH, so kubectl does not find it"),
+            )
             .hint("move it into one of them, and try again")
-    })?;
+        })?;
     let link = folder.join(format!("{KUBECTLS_NAME}{EXE_SUFFIX}"));
     let fails = |error: &io::Error| {
-        let hint = format!("create it as a user who may write to {}: ln -s {program} {}", folder.display(), link.display());
-        Failure::new(Kind::Other, format!("{} cannot be created: {error}", link.display())).hint(hint)
+        let hint = format!(
+            "create it as a user who may write to {}: ln -s {program} {}",
+            folder.display(),
+            link.display()
+        );
+        Failure::new(
+            Kind::Other,
+            format!("{} cannot be created: {error}", link.display()),
+        )
+        .hint(hint)
     };
     if link.symlink_metadata().is_ok() {
         if !is_ours(&folder.join(&program), &link) {
-            let hint = format!("if you do not need it, remove it and try again: rm {}", link.display());
-            return Err(Failure::new(Kind::Other, format!("{} exists, and is another program", link.display())).hint(hint));
+            let hint = format!(
+                "if you do not need it, remove it and try again: rm {}",
+                link.display()
+            );
+            return Err(Failure::new(
+                Kind::Other,
+                format!("{} exists, and is another program", link.display()),
+            )
+            .hint(hint));
         }
         std::fs::remove_file(&link).map_err(|error| fails(&error))?;
     }
@@ -37,7 +57,9 @@ pub fn install(path: &str) -> Result<PathBuf, Failure> {
 
 /// Whether `link` was made by an earlier installation: it leads to the program, or nowhere, or is its copy.
 fn is_ours(program: &Path, link: &Path) -> bool {
-    let is_link = link.symlink_metadata().is_ok_and(|found| found.is_symlink());
+    let is_link = link
+        .symlink_metadata()
+        .is_ok_and(|found| found.is_symlink());
     match (program.canonicalize(), link.canonicalize()) {
         (Ok(program), Ok(to)) if program == to => true,
         (Ok(_), Err(_)) => is_link,
@@ -65,7 +87,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = format!("/nowhere:{}", folder.path().display());
         let missing = install(&path).unwrap_err();
-        assert!(missing.to_string().contains("in no folder of PATH"), "{missing}");
+        assert!(
+            missing.to_string().contains("in no folder of PATH"),
+            "{missing}"
+        );
         std::fs::write(folder.path().join(PROGRAM), "program").unwrap();
         let link = install(&path).unwrap();
         assert_eq!(std::fs::read_to_string(&link).unwrap(), "program");
@@ -78,6 +103,9 @@ mod tests {
         std::fs::write(&link, "of another program").unwrap();
         let other = install(&path).unwrap_err();
         assert!(other.to_string().contains("is another program"), "{other}");
-        assert_eq!(std::fs::read_to_string(&link).unwrap(), "of another program");
+        assert_eq!(
+            std::fs::read_to_string(&link).unwrap(),
+            "of another program"
+        );
     }
 }

@@ -8,7 +8,11 @@ use crate::output::explain::{Explanation, ExplanationList};
 #[must_use]
 pub fn list() -> ExplanationList {
     let findings = rules::catalog().iter().map(|rule| Explanation::from(*rule));
-    ExplanationList { items: findings.chain(Exit::ALL.into_iter().map(Explanation::from)).collect() }
+    ExplanationList {
+        items: findings
+            .chain(Exit::ALL.into_iter().map(Explanation::from))
+            .collect(),
+    }
 }
 
 /// What `code` means: the number of an exit code, or a finding's code in any case.
@@ -16,7 +20,10 @@ pub fn list() -> ExplanationList {
 /// # Errors
 /// A usage failure that names codes like it.
 pub fn explain(code: &str) -> Result<Explanation, Failure> {
-    if let Some(exit) = Exit::ALL.into_iter().find(|exit| exit.code().to_string() == code) {
+    if let Some(exit) = Exit::ALL
+        .into_iter()
+        .find(|exit| exit.code().to_string() == code)
+    {
         return Ok(Explanation::from(exit));
     }
     if let Some(rule) = rules::explain(code) {
@@ -24,14 +31,25 @@ pub fn explain(code: &str) -> Result<Explanation, Failure> {
     }
     let near = near(code);
     let all = "all codes: kubectl mariadb explain";
-    let hint = if near.is_empty() { all.to_owned() } else { format!("codes like it: {}; {all}", near.join(", ")) };
-    Err(Failure::new(Kind::Usage, format!("'{code}' is neither the code of a finding nor an exit code")).hint(hint))
+    let hint = if near.is_empty() {
+        all.to_owned()
+    } else {
+        format!("codes like it: {}; {all}", near.join(", "))
+    };
+    Err(Failure::new(
+        Kind::Usage,
+        format!("'{code}' is neither the code of a finding nor an exit code"),
+    )
+    .hint(hint))
 }
 
 /// At most five codes that differ in few characters, nearest first.
 fn near(code: &str) -> Vec<&'static str> {
     let code = code.to_ascii_uppercase();
-    let mut found: Vec<_> = rules::catalog().iter().map(|rule| (distance(&code, rule.code), rule.code)).collect();
+    let mut found: Vec<_> = rules::catalog()
+        .iter()
+        .map(|rule| (distance(&code, rule.code), rule.code))
+        .collect();
     found.retain(|(distance, _)| *distance <= 2);
     found.sort_unstable();
     found.into_iter().take(5).map(|(_, code)| code).collect()
@@ -67,12 +85,20 @@ mod tests {
         let failure = explain("MDB2o1").unwrap_err();
         assert_eq!(failure.exit(), Exit::Usage);
         assert!(failure.hint.unwrap().starts_with("codes like it: MDB201, "));
-        assert_eq!(explain("nonsense").unwrap_err().hint.as_deref(), Some("all codes: kubectl mariadb explain"));
+        assert_eq!(
+            explain("nonsense").unwrap_err().hint.as_deref(),
+            Some("all codes: kubectl mariadb explain")
+        );
     }
 
     #[test]
     fn distances_count_single_edits() {
-        for (left, right, edits) in [("", "abc", 3), ("abc", "abc", 0), ("MDB20", "MDB201", 1), ("kitten", "sitting", 3)] {
+        for (left, right, edits) in [
+            ("", "abc", 3),
+            ("abc", "abc", 0),
+            ("MDB20", "MDB201", 1),
+            ("kitten", "sitting", 3),
+        ] {
             assert_eq!(distance(left, right), edits, "{left} {right}");
         }
     }

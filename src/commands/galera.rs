@@ -20,7 +20,12 @@ use crate::process::{Process, limited, run_async, until_interrupted};
 use super::cluster;
 
 /// `galera grastate`: what the files contain, and which member can be bootstrapped.
-pub fn grastate(request: &Request, args: &GrastateArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn grastate(
+    request: &Request,
+    args: &GrastateArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), false);
     let mut asker = Asker::new(process);
     let waiting = WaitIndicator::new(process.terminal, "reading the data directories");
@@ -34,8 +39,11 @@ pub fn grastate(request: &Request, args: &GrastateArgs, process: &mut Process, p
         let agree = async |planned: &[Helper]| {
             waiting.aside();
             printer.brief(|out| question(&target, planned, out));
-            let answer =
-                if args.write.yes { Confirmation::Yes } else { asker.confirm("Create these helper pods?", printer).await };
+            let answer = if args.write.yes {
+                Confirmation::Yes
+            } else {
+                asker.confirm("Create these helper pods?", printer).await
+            };
             waiting.back();
             match answer {
                 Confirmation::Yes => Consent::Given,
@@ -43,13 +51,29 @@ pub fn grastate(request: &Request, args: &GrastateArgs, process: &mut Process, p
                 Confirmation::NoTerminal => Consent::NoTerminal,
             }
         };
-        let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
+        let depth = Depth {
+            exec: true,
+            pod_timeout: request.pod_timeout,
+            clock: process.clock,
+        };
         let name = args.target.as_ref();
-        let options = Options { name, depth, recover: args.recover_positions, mode: mode(args.write.dry_run) };
-        let run = limited(args.write.timeout, UNCHANGED, Box::pin(grastate::run(&api, &target, options, &helpers, agree)));
+        let options = Options {
+            name,
+            depth,
+            recover: args.recover_positions,
+            mode: mode(args.write.dry_run),
+        };
+        let run = limited(
+            args.write.timeout,
+            UNCHANGED,
+            Box::pin(grastate::run(&api, &target, options, &helpers, agree)),
+        );
         let report = until_interrupted(process.signals, run).await;
         // In any case, the helper pods are removed. After a second Ctrl-C, they end at their own deadline.
-        let left = until_interrupted(process.signals, async { Ok(Box::pin(helpers.remove_all()).await) }).await;
+        let left = until_interrupted(process.signals, async {
+            Ok(Box::pin(helpers.remove_all()).await)
+        })
+        .await;
         tidied(report, left, helpers.created_any())
     };
     let observed = run_async(false, waiting.during(Box::pin(work)));
@@ -79,9 +103,14 @@ fn tidied(
         (Ok(report), Ok(left)) => return Ok((report, left)),
         (Ok(_), Err(failure)) => return Err(failure),
         (Err(failure), _) if !created => return Err(failure),
-        (Err(failure), Ok(left)) if left.is_empty() => return Err(failure.and("no helper pod is left in the cluster")),
+        (Err(failure), Ok(left)) if left.is_empty() => {
+            return Err(failure.and("no helper pod is left in the cluster"));
+        }
         (Err(failure), Ok(left)) => (failure, left.join(", ")),
         (Err(failure), Err(_)) => (failure, "its helper pods".to_owned()),
     };
-    Err(left.0.and(&format!("not removed yet: {}, which end by themselves", left.1)))
+    Err(left.0.and(&format!(
+        "not removed yet: {}, which end by themselves",
+        left.1
+    )))
 }

@@ -13,7 +13,10 @@ use crate::process::Process;
 #[must_use]
 pub fn may_be_asked(request: &Request, process: &Process) -> bool {
     let for_people = matches!(request.output.format, Format::Table | Format::Wide);
-    request.password_from.is_none() && for_people && process.terminal.stdin_is && process.terminal.stderr_is
+    request.password_from.is_none()
+        && for_people
+        && process.terminal.stdin_is
+        && process.terminal.stderr_is
 }
 
 /// Asks if a server of this cluster requires a password and its container has none. After an empty answer, the server stays
@@ -21,12 +24,33 @@ pub fn may_be_asked(request: &Request, process: &Process) -> bool {
 ///
 /// # Errors
 /// The terminal cannot be read.
-pub fn ask(seen: &Snapshot, request: &Request, process: &Process) -> Result<Option<Password>, Failure> {
-    let wants = |server: &Fact<_>| matches!(server, Fact::Unknown(Why::NoSql { obstacle: Obstacle::NoPassword, .. }));
-    if !may_be_asked(request, process) || !seen.members.values().any(|member| wants(&member.server)) {
+pub fn ask(
+    seen: &Snapshot,
+    request: &Request,
+    process: &Process,
+) -> Result<Option<Password>, Failure> {
+    let wants = |server: &Fact<_>| {
+        matches!(
+            server,
+            Fact::Unknown(Why::NoSql {
+                obstacle: Obstacle::NoPassword,
+                ..
+            })
+        )
+    };
+    if !may_be_asked(request, process) || !seen.members.values().any(|member| wants(&member.server))
+    {
         return Ok(None);
     }
-    let answer = prompt::password(&format!("Password of the root account of {}", seen.target.name));
-    let answer = answer.map_err(|problem| Failure::new(Kind::Other, format!("the password cannot be read: {problem}")))?;
+    let answer = prompt::password(&format!(
+        "Password of the root account of {}",
+        seen.target.name
+    ));
+    let answer = answer.map_err(|problem| {
+        Failure::new(
+            Kind::Other,
+            format!("the password cannot be read: {problem}"),
+        )
+    })?;
     Ok(Password::typed(answer))
 }

@@ -19,13 +19,29 @@ use crate::output::prompt::{Asker, Confirmation};
 use crate::output::volumes::{VolumeList, helper_question};
 use crate::process::{Process, limited, run_async, until_interrupted};
 
-pub fn list(request: &Request, args: &PvcListArgs, process: &mut Process, printer: &mut Printer) -> Exit {
-    let (mut asker, waiting) = (Asker::new(process), WaitIndicator::new(process.terminal, "reading volumes"));
-    let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
+pub fn list(
+    request: &Request,
+    args: &PvcListArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    let (mut asker, waiting) = (
+        Asker::new(process),
+        WaitIndicator::new(process.terminal, "reading volumes"),
+    );
+    let depth = Depth {
+        exec: true,
+        pod_timeout: request.pod_timeout,
+        clock: process.clock,
+    };
     let mut agree = async |target: &Target, planned: &[Helper]| {
         waiting.aside();
         printer.brief(|out| helper_question(target, planned, out));
-        let answer = if args.write.yes { Confirmation::Yes } else { asker.confirm("Create these helper pods?", printer).await };
+        let answer = if args.write.yes {
+            Confirmation::Yes
+        } else {
+            asker.confirm("Create these helper pods?", printer).await
+        };
         waiting.back();
         match answer {
             Confirmation::Yes => Consent::Given,
@@ -34,13 +50,22 @@ pub fn list(request: &Request, args: &PvcListArgs, process: &mut Process, printe
         }
     };
     let work = async {
-        let api = Box::pin(connect(&(&request.connection).into(), &process.env, process.home.as_deref())).await?;
+        let api = Box::pin(connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        ))
+        .await?;
         let api = with_password(api, request.password_from.as_ref(), args.all_namespaces)
             .await?
             .showing_changes(args.write.show_requests);
         let namespace = api.namespace().to_owned();
         let helpers = Helpers::new(&api, &namespace, process.clock, process.pace.check);
-        let scope = if args.all_namespaces { Scope::AllNamespaces } else { Scope::Namespace(&namespace) };
+        let scope = if args.all_namespaces {
+            Scope::AllNamespaces
+        } else {
+            Scope::Namespace(&namespace)
+        };
         let listing = list::Listing {
             api: &api,
             scope,
@@ -50,9 +75,16 @@ pub fn list(request: &Request, args: &PvcListArgs, process: &mut Process, printe
             mode: mode(args.write.dry_run),
             helpers: &helpers,
         };
-        let run = limited(args.write.timeout, "nothing was changed", Box::pin(listing.run(&mut agree)));
+        let run = limited(
+            args.write.timeout,
+            "nothing was changed",
+            Box::pin(listing.run(&mut agree)),
+        );
         let found = until_interrupted(process.signals, run).await;
-        let left = until_interrupted(process.signals, async { Ok(Box::pin(helpers.remove_all()).await) }).await;
+        let left = until_interrupted(process.signals, async {
+            Ok(Box::pin(helpers.remove_all()).await)
+        })
+        .await;
         tidied(found, left)
     };
     let found = run_async(false, waiting.during(Box::pin(work)));
@@ -71,12 +103,20 @@ const fn mode(dry_run: DryRun) -> Mode {
 }
 
 /// The result and the helper pods that are left; a failure names them in its message.
-fn tidied<T>(found: Result<T, Failure>, left: Result<Vec<String>, Failure>) -> Result<(T, Vec<String>), Failure> {
+fn tidied<T>(
+    found: Result<T, Failure>,
+    left: Result<Vec<String>, Failure>,
+) -> Result<(T, Vec<String>), Failure> {
     match (found, left) {
         (Ok(found), Ok(left)) => Ok((found, left)),
         (Ok(_), Err(failure)) => Err(failure),
         (Err(failure), Ok(left)) if left.is_empty() => Err(failure),
-        (Err(failure), Ok(left)) => Err(failure.and(&format!("not removed yet: {}, which end by themselves", left.join(", ")))),
-        (Err(failure), Err(_)) => Err(failure.and("its helper pods may still exist; they end by themselves")),
+        (Err(failure), Ok(left)) => Err(failure.and(&format!(
+            "not removed yet: {}, which end by themselves",
+            left.join(", ")
+        ))),
+        (Err(failure), Err(_)) => {
+            Err(failure.and("its helper pods may still exist; they end by themselves"))
+        }
     }
 }

@@ -22,12 +22,31 @@ use super::missing_password;
 use super::status::{nothing, show};
 
 /// Checks twice, and shows the second check and whether both agree.
-pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer: &mut Printer) -> Exit {
-    let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), args.all_namespaces);
-    let judged = |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
-    let depth = Depth { exec: !args.no_exec, pod_timeout: request.pod_timeout, clock: process.clock };
+pub fn run(
+    request: &Request,
+    args: &cli::StatusArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let flags = OwnFlags::new(
+        &request.connection,
+        request.password_from.as_ref(),
+        args.all_namespaces,
+    );
+    let judged =
+        |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
+    let depth = Depth {
+        exec: !args.no_exec,
+        pod_timeout: request.pod_timeout,
+        clock: process.clock,
+    };
     let work = async {
-        let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
         let api = with_password(api, request.password_from.as_ref(), args.all_namespaces).await?;
         let mut first = check(&api, args, depth).await?;
         let typed = match &first.clusters[..] {
@@ -44,7 +63,10 @@ pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer
         for seen in &first.clusters {
             printer.progress(&format!("first check: {}", verdict(seen).headline));
         }
-        printer.progress(&format!("the second check follows in {} s", APART.as_secs()));
+        printer.progress(&format!(
+            "the second check follows in {} s",
+            APART.as_secs()
+        ));
         tokio::time::sleep(APART + Duration::from_millis(100)).await;
         Ok((first, check(&api, args, depth).await?))
     };
@@ -54,7 +76,11 @@ pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer
     };
     let both = |seen: &Snapshot| {
         let status = judged(seen);
-        match first.clusters.iter().find(|before| before.target == seen.target) {
+        match first
+            .clusters
+            .iter()
+            .find(|before| before.target == seen.target)
+        {
             Some(before) => status.settled(before, settled(before, seen)),
             // It did not exist at the first check.
             None => status.settled(seen, settled(seen, seen)),
@@ -62,15 +88,37 @@ pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer
     };
     // Whether an object has a StatefulSet does not change back and forth: one check is enough.
     let on_paper = |unmade: &Unmade| Status::of_unmade(unmade, args.fail_on.severity(), &flags);
-    let items = second.clusters.iter().map(both).chain(second.unmade.iter().map(on_paper)).collect();
-    show(items, second.unlisted.as_ref(), args.all_namespaces, printer)
+    let items = second
+        .clusters
+        .iter()
+        .map(both)
+        .chain(second.unmade.iter().map(on_paper))
+        .collect();
+    show(
+        items,
+        second.unlisted.as_ref(),
+        args.all_namespaces,
+        printer,
+    )
 }
 
 async fn check(api: &Api, args: &cli::StatusArgs, depth: Depth) -> Result<Fleet, Failure> {
     if let Some(target) = &args.target {
         return Ok(Fleet::from(observe::found(api, target, depth).await?));
     }
-    let scope = if args.all_namespaces { Scope::AllNamespaces } else { Scope::Namespace(api.namespace()) };
+    let scope = if args.all_namespaces {
+        Scope::AllNamespaces
+    } else {
+        Scope::Namespace(api.namespace())
+    };
     let fleet = observe::fleet(api, scope, args.selector.as_deref(), depth, |_| ()).await?;
-    if fleet.is_empty() { Err(nothing(scope, args.selector.as_deref(), fleet.unlisted.as_ref())) } else { Ok(fleet) }
+    if fleet.is_empty() {
+        Err(nothing(
+            scope,
+            args.selector.as_deref(),
+            fleet.unlisted.as_ref(),
+        ))
+    } else {
+        Ok(fleet)
+    }
 }

@@ -21,30 +21,70 @@ use crate::process::{Process, run_async};
 use super::missing_password;
 
 /// Checks once, and shows one cluster in full or several in a row each.
-pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer: &mut Printer) -> Exit {
-    let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), args.all_namespaces);
-    let judged = |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
+pub fn run(
+    request: &Request,
+    args: &cli::StatusArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
+    let flags = OwnFlags::new(
+        &request.connection,
+        request.password_from.as_ref(),
+        args.all_namespaces,
+    );
+    let judged =
+        |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
     let on_paper = |unmade: &Unmade| Status::of_unmade(unmade, args.fail_on.severity(), &flags);
     let mut check = async |typed: Option<Password>| {
-        let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
         let api = with_password(api, request.password_from.as_ref(), args.all_namespaces).await?;
-        let api = if let Some(password) = typed { api.with_password(password) } else { api };
-        let depth = Depth { exec: !args.no_exec, pod_timeout: request.pod_timeout, clock: process.clock };
+        let api = if let Some(password) = typed {
+            api.with_password(password)
+        } else {
+            api
+        };
+        let depth = Depth {
+            exec: !args.no_exec,
+            pod_timeout: request.pod_timeout,
+            clock: process.clock,
+        };
         if let Some(target) = &args.target {
             return Ok(Fleet::from(observe::found(&api, target, depth).await?));
         }
-        let scope = if args.all_namespaces { Scope::AllNamespaces } else { Scope::Namespace(api.namespace()) };
-        let fleet = observe::fleet(&api, scope, args.selector.as_deref(), depth, |seen| printer.value(&judged(seen))).await?;
-        fleet.unmade.iter().for_each(|unmade| printer.value(&on_paper(unmade)));
+        let scope = if args.all_namespaces {
+            Scope::AllNamespaces
+        } else {
+            Scope::Namespace(api.namespace())
+        };
+        let fleet = observe::fleet(&api, scope, args.selector.as_deref(), depth, |seen| {
+            printer.value(&judged(seen))
+        })
+        .await?;
+        fleet
+            .unmade
+            .iter()
+            .for_each(|unmade| printer.value(&on_paper(unmade)));
         if !fleet.is_empty() {
             return Ok(fleet);
         }
         let failure = nothing(scope, args.selector.as_deref(), fleet.unlisted.as_ref());
         Err(instead_of(&api, scope, None, failure).await)
     };
-    let mut check = |typed| run_async(process.signals, during(process.terminal, "reading the cluster", check(typed)));
+    let mut check = |typed| {
+        run_async(
+            process.signals,
+            during(process.terminal, "reading the cluster", check(typed)),
+        )
+    };
     let mut observed = check(None);
-    if let Ok(Fleet { clusters, unmade, .. }) = &observed
+    if let Ok(Fleet {
+        clusters, unmade, ..
+    }) = &observed
         && let ([only], []) = (&clusters[..], &unmade[..])
         && !args.all_namespaces
     {
@@ -55,8 +95,16 @@ pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer
         }
     }
     match observed {
-        Ok(Fleet { clusters, unmade, unlisted }) => {
-            let items = clusters.iter().map(judged).chain(unmade.iter().map(on_paper)).collect();
+        Ok(Fleet {
+            clusters,
+            unmade,
+            unlisted,
+        }) => {
+            let items = clusters
+                .iter()
+                .map(judged)
+                .chain(unmade.iter().map(on_paper))
+                .collect();
             show(items, unlisted.as_ref(), args.all_namespaces, printer)
         }
         Err(failure) => printer.fail(&failure),
@@ -64,7 +112,12 @@ pub fn run(request: &Request, args: &cli::StatusArgs, process: &Process, printer
 }
 
 /// One cluster in full, or a row for each.
-pub(super) fn show(mut items: Vec<Status>, unlisted: Option<&Why>, always_rows: bool, printer: &mut Printer) -> Exit {
+pub(super) fn show(
+    mut items: Vec<Status>,
+    unlisted: Option<&Why>,
+    always_rows: bool,
+    printer: &mut Printer,
+) -> Exit {
     match items.pop() {
         Some(only) if items.is_empty() && !always_rows => printer.show(&only.unlisted(unlisted)),
         last => {
@@ -77,13 +130,18 @@ pub(super) fn show(mut items: Vec<Status>, unlisted: Option<&Why>, always_rows: 
 pub(super) fn nothing(scope: Scope<'_>, selector: Option<&str>, unlisted: Option<&Why>) -> Failure {
     let mut failure = no_set(scope, selector);
     if let Some(why) = unlisted {
-        failure.message = format!("{}; MariaDB objects without one could not be listed: {why}", failure.message);
+        failure.message = format!(
+            "{}; MariaDB objects without one could not be listed: {why}",
+            failure.message
+        );
     }
     failure
 }
 
 fn no_set(scope: Scope<'_>, selector: Option<&str>) -> Failure {
-    let labels = selector.map(|selector| format!(" with the labels {selector}")).unwrap_or_default();
+    let labels = selector
+        .map(|selector| format!(" with the labels {selector}"))
+        .unwrap_or_default();
     match scope {
         Scope::Namespace(namespace) => {
             Failure::new(Kind::NotFound, format!("no StatefulSet{labels} in namespace {namespace} runs MariaDB"))

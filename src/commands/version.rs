@@ -25,20 +25,48 @@ use crate::process::{Process, run_async};
 const CLIENT: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
 /// The results of three queries. Only the version of the client is required: no failure here ends the command.
-type Seen = (Fact<String>, Fact<Vec<OperatorDeployment>>, Fact<Vec<ClusterVersions>>);
+type Seen = (
+    Fact<String>,
+    Fact<Vec<OperatorDeployment>>,
+    Fact<Vec<ClusterVersions>>,
+);
 
-pub fn run(request: &Request, args: &cli::VersionArgs, process: &Process, printer: &mut Printer) -> Exit {
+pub fn run(
+    request: &Request,
+    args: &cli::VersionArgs,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
     if args.client {
-        return printer.show(&ClientVersion { client_version: CLIENT.to_owned() });
+        return printer.show(&ClientVersion {
+            client_version: CLIENT.to_owned(),
+        });
     }
-    let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
+    let depth = Depth {
+        exec: true,
+        pod_timeout: request.pod_timeout,
+        clock: process.clock,
+    };
     let ask = async {
-        let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
         let api = with_password(api, request.password_from.as_ref(), args.all_namespaces).await?;
         let clusters = clusters(&api, args.all_namespaces, depth);
-        Ok(join3(versions::kubernetes(&api), versions::operators(&api), clusters).await)
+        Ok(join3(
+            versions::kubernetes(&api),
+            versions::operators(&api),
+            clusters,
+        )
+        .await)
     };
-    let seen = run_async(process.signals, during(process.terminal, "reading the versions", ask));
+    let seen = run_async(
+        process.signals,
+        during(process.terminal, "reading the versions", ask),
+    );
     let (kubernetes, operators, clusters) = match seen {
         Ok(seen) => seen,
         Err(failure) if failure.exit() == Exit::Interrupted => return printer.fail(&failure),
@@ -49,11 +77,19 @@ pub fn run(request: &Request, args: &cli::VersionArgs, process: &Process, printe
 
 fn nothing(failure: &Failure) -> Seen {
     let why = || Why::Failed(failure.message.clone());
-    (Fact::Unknown(why()), Fact::Unknown(why()), Fact::Unknown(why()))
+    (
+        Fact::Unknown(why()),
+        Fact::Unknown(why()),
+        Fact::Unknown(why()),
+    )
 }
 
 async fn clusters(api: &Api, everywhere: bool, depth: Depth) -> Fact<Vec<ClusterVersions>> {
-    let scope = if everywhere { Scope::AllNamespaces } else { Scope::Namespace(api.namespace()) };
+    let scope = if everywhere {
+        Scope::AllNamespaces
+    } else {
+        Scope::Namespace(api.namespace())
+    };
     match observe::clusters(api, scope, depth, |_| true).await {
         Ok(seen) => Fact::Known(seen.iter().map(versions_of).collect()),
         Err(failure) => Fact::Unknown(Why::Failed(failure.message)),
@@ -70,6 +106,9 @@ fn versions_of(seen: &Snapshot) -> ClusterVersions {
             Err(why) => unknown.push((pod, why.into())),
         }
     }
-    let servers = known.into_iter().map(|(version, pods)| Servers { version, pods }).collect();
+    let servers = known
+        .into_iter()
+        .map(|(version, pods)| Servers { version, pods })
+        .collect();
     ClusterVersions::new(&seen.target, servers, unknown)
 }

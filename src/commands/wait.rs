@@ -36,13 +36,26 @@ pub fn run(request: &Request, args: &cli::Wait, process: &Process, printer: &mut
     let mut last: Option<Snapshot> = None;
     let mut missing = vec!["the cluster has not been read yet".to_owned()];
     let work = async {
-        let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
         let api = with_password(api, request.password_from.as_ref(), false).await?;
         let set = find(&api, args).await?;
-        let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
+        let depth = Depth {
+            exec: true,
+            pod_timeout: request.pod_timeout,
+            clock: process.clock,
+        };
         let mut watching = Watching::start(&api, &Watched::one(&set), depth, EVERY);
         let met = until_met(&mut watching, args, printer, &mut last, &mut missing);
-        if args.timeout.is_zero() { met.await } else { timeout(args.timeout, met).await.unwrap_or(Ok(())) }
+        if args.timeout.is_zero() {
+            met.await
+        } else {
+            timeout(args.timeout, met).await.unwrap_or(Ok(()))
+        }
     };
     let ended = run_async(process.signals, work);
     let exit = match ended {
@@ -51,8 +64,15 @@ pub fn run(request: &Request, args: &cli::Wait, process: &Process, printer: &mut
         Err(failure) if failure.kind == Kind::Interrupted => Exit::Interrupted,
         Err(failure) => return printer.fail(&failure),
     };
-    let status = last.map(|seen| Status::new(&seen, &verdict(&seen), Some(Severity::Error), &flags));
-    printer.show(&Waited::new(&args.wishes, exit, begun.elapsed(), missing, status))
+    let status =
+        last.map(|seen| Status::new(&seen, &verdict(&seen), Some(Severity::Error), &flags));
+    printer.show(&Waited::new(
+        &args.wishes,
+        exit,
+        begun.elapsed(),
+        missing,
+        status,
+    ))
 }
 
 /// Every view is one check; `missing` is what the newest one lacks.
@@ -66,7 +86,11 @@ async fn until_met(
     let mut waiting = Waiting::new(args.wishes.clone());
     let mut said = WaitReporter::new(&args.wishes);
     loop {
-        let View { mut clusters, lost, forbidden } = watching.next().await;
+        let View {
+            mut clusters,
+            lost,
+            forbidden,
+        } = watching.next().await;
         if let Some(permission) = forbidden {
             return Err(may_not(&permission));
         }
@@ -76,14 +100,21 @@ async fn until_met(
             (None, None) => vec!["the StatefulSet does not exist any more".to_owned()],
             (None, Some(seen)) => match waiting.check(seen) {
                 WaitProgress::Done => Vec::new(),
-                WaitProgress::Confirming => vec!["met in one check; a second one must confirm it".to_owned()],
+                WaitProgress::Confirming => {
+                    vec!["met in one check; a second one must confirm it".to_owned()]
+                }
                 WaitProgress::NotYet(lacks) => lacks,
                 WaitProgress::Never(why) => {
-                    return Err(Failure::new(Kind::Other, format!("the condition can never be met: {why}")));
+                    return Err(Failure::new(
+                        Kind::Other,
+                        format!("the condition can never be met: {why}"),
+                    ));
                 }
                 WaitProgress::Forbidden(permission) => {
-                    return Err(Failure::new(Kind::Forbidden, format!("you may not {permission}"))
-                        .hint("the condition cannot be checked without this permission"));
+                    return Err(
+                        Failure::new(Kind::Forbidden, format!("you may not {permission}"))
+                            .hint("the condition cannot be checked without this permission"),
+                    );
                 }
             },
         };
@@ -108,8 +139,14 @@ async fn find(api: &Api, args: &cli::Wait) -> Result<StatefulSet, Failure> {
         1 => Ok(sets.remove(0)),
         count => {
             let names: Vec<&str> = sets.iter().map(|set| set.name.as_str()).collect();
-            Err(Failure::new(Kind::Usage, format!("namespace {namespace} has {count} clusters: {}", names.join(", ")))
-                .hint("name the one to wait for"))
+            Err(Failure::new(
+                Kind::Usage,
+                format!(
+                    "namespace {namespace} has {count} clusters: {}",
+                    names.join(", ")
+                ),
+            )
+            .hint("name the one to wait for"))
         }
     }
 }

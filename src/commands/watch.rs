@@ -26,12 +26,22 @@ use super::status::nothing;
 const EVERY: Duration = Duration::from_secs(1);
 
 /// Shows every change until the user quits; `q` returns the exit code of the last verdict, Ctrl-C that of an interruption.
-pub fn run(request: &Request, args: &cli::StatusArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn run(
+    request: &Request,
+    args: &cli::StatusArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     if let Some(form) = unsuitable(printer.format()) {
         return printer.fail(&form);
     }
-    let flags = OwnFlags::new(&request.connection, request.password_from.as_ref(), args.all_namespaces);
-    let judged = |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
+    let flags = OwnFlags::new(
+        &request.connection,
+        request.password_from.as_ref(),
+        args.all_namespaces,
+    );
+    let judged =
+        |seen: &Snapshot| Status::new(seen, &verdict(seen), args.fail_on.severity(), &flags);
     let mut shown = StatusHistory::new(args.all_namespaces);
     // Before single keys are read, which the password is not.
     let typed = match first_password(request, args, process) {
@@ -39,13 +49,29 @@ pub fn run(request: &Request, args: &cli::StatusArgs, process: &mut Process, pri
         Err(failure) => return printer.fail(&failure),
     };
     // With `| less` the keys are those of less.
-    let terminal = Terminal { stdin_is: process.terminal.stdin_is && printer.is_live(), ..process.terminal };
+    let terminal = Terminal {
+        stdin_is: process.terminal.stdin_is && printer.is_live(),
+        ..process.terminal
+    };
     let mut keys = Keys::of(terminal, &mut process.stdin);
     let work = async {
-        let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
         let api = with_password(api, request.password_from.as_ref(), args.all_namespaces).await?;
-        let api = if let Some(password) = typed { api.with_password(password) } else { api };
-        let depth = Depth { exec: !args.no_exec, pod_timeout: request.pod_timeout, clock: process.clock };
+        let api = if let Some(password) = typed {
+            api.with_password(password)
+        } else {
+            api
+        };
+        let depth = Depth {
+            exec: !args.no_exec,
+            pod_timeout: request.pod_timeout,
+            clock: process.clock,
+        };
         let watched = find(&api, args).await?;
         let mut signals = ScreenSignals::of(terminal);
         let mut watching = Watching::start(&api, &watched, depth, EVERY);
@@ -90,13 +116,26 @@ pub fn run(request: &Request, args: &cli::StatusArgs, process: &mut Process, pri
 }
 
 /// The password for one cluster whose containers have none: asked for once, after a check that is not shown.
-fn first_password(request: &Request, args: &cli::StatusArgs, process: &Process) -> Result<Option<Password>, Failure> {
+fn first_password(
+    request: &Request,
+    args: &cli::StatusArgs,
+    process: &Process,
+) -> Result<Option<Password>, Failure> {
     if !missing_password::may_be_asked(request, process) || args.all_namespaces || args.no_exec {
         return Ok(None);
     }
-    let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
+    let depth = Depth {
+        exec: true,
+        pod_timeout: request.pod_timeout,
+        clock: process.clock,
+    };
     let check = async {
-        let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
         let target = match find(&api, args).await? {
             Watched::One { target, .. } => target,
             Watched::Many { .. } => return Ok(None),
@@ -118,23 +157,33 @@ fn unsuitable(format: Format) -> Option<Failure> {
         Format::Name => "name",
     };
     Some(
-        Failure::new(Kind::Usage, format!("--watch cannot be used with -o {form}, which is a single document"))
-            .hint("use -o jsonl for a document per change, or omit --watch"),
+        Failure::new(
+            Kind::Usage,
+            format!("--watch cannot be used with -o {form}, which is a single document"),
+        )
+        .hint("use -o jsonl for a document per change, or omit --watch"),
     )
 }
 
 /// Objects are followed by listing and watching them.
 pub(super) fn may_not(permission: &str) -> Failure {
-    Failure::new(Kind::Forbidden, format!("you may not {permission}"))
-        .hint(format!("you need the permission to {permission}, and to watch the same"))
+    Failure::new(Kind::Forbidden, format!("you may not {permission}")).hint(format!(
+        "you need the permission to {permission}, and to watch the same"
+    ))
 }
 
 /// One cluster if one is named or there is only one, else all of them.
 async fn find(api: &crate::api::Api, args: &cli::StatusArgs) -> Result<Watched, Failure> {
     if let Some(target) = &args.target {
-        return Ok(Watched::one(&get_stateful_set(api, api.namespace(), target.name()).await?));
+        return Ok(Watched::one(
+            &get_stateful_set(api, api.namespace(), target.name()).await?,
+        ));
     }
-    let scope = if args.all_namespaces { Scope::AllNamespaces } else { Scope::Namespace(api.namespace()) };
+    let scope = if args.all_namespaces {
+        Scope::AllNamespaces
+    } else {
+        Scope::Namespace(api.namespace())
+    };
     let sets = list_stateful_sets(api, scope, args.selector.as_deref()).await?;
     match &sets[..] {
         [] => Err(nothing(scope, args.selector.as_deref(), None)),

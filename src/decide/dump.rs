@@ -19,19 +19,41 @@ pub fn source(seen: &Snapshot, from: Option<&str>) -> Result<ServerChoice, Failu
     if let Some(pod) = from {
         return choose(seen, &On::Pod(pod.to_owned()), SqlEffect::Reads);
     }
-    let replica = choose(seen, &On::Replica, SqlEffect::Reads).ok().and_then(|_| whole_replica(seen));
+    let replica = choose(seen, &On::Replica, SqlEffect::Reads)
+        .ok()
+        .and_then(|_| whole_replica(seen));
     let choice = replica.map_or_else(|| choose(seen, &On::Primary, SqlEffect::Reads), Ok)?;
-    let last = synced(seen).into_iter().max().filter(|_| Topology::of(seen) == Topology::Galera);
-    Ok(last.map_or(choice, |ordinal| ServerChoice { ordinal, role: ChosenRole::Synced }))
+    let last = synced(seen)
+        .into_iter()
+        .max()
+        .filter(|_| Topology::of(seen) == Topology::Galera);
+    Ok(last.map_or(choice, |ordinal| ServerChoice {
+        ordinal,
+        role: ChosenRole::Synced,
+    }))
 }
 
 /// The most current replica that has every row of its primary: its position says nothing about rows that a filter or a setting has skipped.
 fn whole_replica(seen: &Snapshot) -> Option<ServerChoice> {
-    let lag = |server: &Server| server.channels.iter().map(|channel| channel.lag_seconds.unwrap_or(u64::MAX)).max();
-    let servers = seen.members.iter().filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)));
-    let whole = servers.filter(|(_, server)| server.is_full_replica() && server.channels.iter().all(Channel::runs));
+    let lag = |server: &Server| {
+        server
+            .channels
+            .iter()
+            .map(|channel| channel.lag_seconds.unwrap_or(u64::MAX))
+            .max()
+    };
+    let servers = seen
+        .members
+        .iter()
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)));
+    let whole = servers.filter(|(_, server)| {
+        server.is_full_replica() && server.channels.iter().all(Channel::runs)
+    });
     let (ordinal, _) = whole.min_by_key(|(ordinal, server)| (lag(server), *ordinal))?;
-    Some(ServerChoice { ordinal, role: ChosenRole::Replica })
+    Some(ServerChoice {
+        ordinal,
+        role: ChosenRole::Replica,
+    })
 }
 
 /// What a server must have before it is dumped: everything that clients had committed when the command began.
@@ -47,14 +69,25 @@ pub enum Awaited {
 /// What is awaited of this server: nothing if its replication has stopped, because then the user wants what it has.
 #[must_use]
 pub fn awaited(seen: &Snapshot, ordinal: Ordinal) -> Awaited {
-    let server = seen.members.get(&ordinal).and_then(|member| member.server.known().ok());
+    let server = seen
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.server.known().ok());
     match Topology::of(seen) {
         Topology::Galera => Awaited::Members,
-        Topology::Replication { primary: Primary::Pod(primary) }
-            if server.is_some_and(|server| !server.channels.is_empty() && server.channels.iter().all(Channel::runs)) =>
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } if server.is_some_and(|server| {
+            !server.channels.is_empty() && server.channels.iter().all(Channel::runs)
+        }) =>
         {
-            let primary = seen.members.get(&primary).and_then(|member| member.server.known().ok());
-            let position = primary.map(|server| server.gtid.binlog_pos.clone()).filter(|position| !position.is_empty());
+            let primary = seen
+                .members
+                .get(&primary)
+                .and_then(|member| member.server.known().ok());
+            let position = primary
+                .map(|server| server.gtid.binlog_pos.clone())
+                .filter(|position| !position.is_empty());
             position.map_or(Awaited::Nothing, Awaited::Position)
         }
         _ => Awaited::Nothing,
@@ -68,7 +101,8 @@ mod tests {
 
     #[test]
     fn the_primary_is_spared() {
-        let chosen = |seen: &Snapshot, from| source(seen, from).map(|choice| choice.ordinal).unwrap();
+        let chosen =
+            |seen: &Snapshot, from| source(seen, from).map(|choice| choice.ordinal).unwrap();
         assert_eq!(chosen(&healthy_galera(), None), Ordinal(2));
         let mut seen = healthy_replication();
         assert_eq!(chosen(&seen, None), Ordinal(1));
@@ -83,7 +117,11 @@ mod tests {
         for ordinal in [1, 2] {
             server_of(&mut seen, ordinal).channels[0].sql_running = false;
         }
-        assert_eq!(awaited(&seen, Ordinal(1)), Awaited::Nothing, "it would never catch up");
+        assert_eq!(
+            awaited(&seen, Ordinal(1)),
+            Awaited::Nothing,
+            "it would never catch up"
+        );
         assert_eq!(chosen(&seen, None), Ordinal(0), "no replica keeps up");
     }
 }

@@ -14,10 +14,18 @@ use super::operation::formation::server;
 #[must_use]
 pub fn primary_for(seen: &Snapshot, ordinal: Ordinal) -> Option<Ordinal> {
     let leads = |own: &Server| !own.read_only && own.channels.is_empty() && own.galera.is_none();
-    let mut writable = seen.members.keys().filter(|other| **other != ordinal && server(seen, **other).is_some_and(leads));
+    let mut writable = seen
+        .members
+        .keys()
+        .filter(|other| **other != ordinal && server(seen, **other).is_some_and(leads));
     match Topology::of(seen) {
-        Topology::Replication { primary: Primary::Pod(primary) } if primary != ordinal => Some(primary),
-        _ => writable.next().filter(|_| writable.next().is_none()).copied(),
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } if primary != ordinal => Some(primary),
+        _ => writable
+            .next()
+            .filter(|_| writable.next().is_none())
+            .copied(),
     }
 }
 
@@ -26,10 +34,16 @@ pub fn primary_for(seen: &Snapshot, ordinal: Ordinal) -> Option<Ordinal> {
 /// # Errors
 /// One of the two does not respond, or the server has no binary log.
 pub fn errant(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<Vec<Errant>, Why> {
-    let read = |ordinal| server(seen, ordinal).ok_or_else(|| Why::Failed(format!("{} does not respond", seen.pod_name(ordinal))));
+    let read = |ordinal| {
+        server(seen, ordinal)
+            .ok_or_else(|| Why::Failed(format!("{} does not respond", seen.pod_name(ordinal))))
+    };
     let own = read(ordinal)?;
     if !own.binlog.enabled {
-        return Err(Why::Failed(format!("{} has no binary log", seen.pod_name(ordinal))));
+        return Err(Why::Failed(format!(
+            "{} has no binary log",
+            seen.pod_name(ordinal)
+        )));
     }
     Ok(own.errant(read(primary)?))
 }
@@ -38,5 +52,9 @@ pub fn errant(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<Vec
 #[must_use]
 pub fn is_logged(seen: &Snapshot, ordinal: Ordinal, errant: &[Errant]) -> Option<bool> {
     let start = server(seen, ordinal)?.binlog.start.as_ref()?.known().ok()?;
-    Some(errant.iter().all(|gtids| start.purged.sequence(gtids.domain, gtids.server) < gtids.from))
+    Some(
+        errant
+            .iter()
+            .all(|gtids| start.purged.sequence(gtids.domain, gtids.server) < gtids.from),
+    )
 }

@@ -43,7 +43,11 @@ pub fn unobserved(seen: &Snapshot) -> Unobserved {
             continue;
         }
         let mut need = |fact, why: &Why| {
-            gaps.needed.push(Gap { fact, pod: Some(seen.pod_name(*ordinal)), why: why.clone() });
+            gaps.needed.push(Gap {
+                fact,
+                pod: Some(seen.pod_name(*ordinal)),
+                why: why.clone(),
+            });
         };
         match standing(seen, *ordinal) {
             Standing::Unseen(why) if *why != Why::NotAsked => need("server", why),
@@ -56,13 +60,21 @@ pub fn unobserved(seen: &Snapshot) -> Unobserved {
     }
     for start in &seen.failed_starts {
         if let Err(why) = start.failure.known() {
-            gaps.extra.push(Gap { fact: "log", pod: Some(start.pod.clone()), why: why.clone() });
+            gaps.extra.push(Gap {
+                fact: "log",
+                pod: Some(start.pod.clone()),
+                why: why.clone(),
+            });
         }
     }
     let objects = &seen.objects;
     let mut extra = |fact, why: Option<&Why>| {
         if let Some(why) = why.filter(|why| **why != Why::NotAsked) {
-            gaps.extra.push(Gap { fact, pod: None, why: why.clone() });
+            gaps.extra.push(Gap {
+                fact,
+                pod: None,
+                why: why.clone(),
+            });
         }
     };
     extra("persistentvolumeclaims", objects.claims.known().err());
@@ -74,7 +86,12 @@ pub fn unobserved(seen: &Snapshot) -> Unobserved {
         extra("mariadbs", operator.view.known().err());
         let backups = operator.backups.known();
         extra("backups", backups.err());
-        extra("jobs", backups.ok().and_then(|backups| backups.iter().find_map(|backup| backup.runs.known().err())));
+        extra(
+            "jobs",
+            backups
+                .ok()
+                .and_then(|backups| backups.iter().find_map(|backup| backup.runs.known().err())),
+        );
     }
     gaps
 }
@@ -83,10 +100,16 @@ pub fn unobserved(seen: &Snapshot) -> Unobserved {
 /// fact is missing), 0. Findings `MDB9xx` only report what is missing, and never lead to 3. `None`: no finding leads to 3.
 #[must_use]
 pub fn exit(findings: &[Finding], unobserved: &Unobserved, fail_on: Option<Severity>) -> Exit {
-    let fails = |finding: &&Finding| !finding.rule.is_unseen() && fail_on.is_some_and(|limit| finding.rule.severity >= limit);
+    let fails = |finding: &&Finding| {
+        !finding.rule.is_unseen() && fail_on.is_some_and(|limit| finding.rule.severity >= limit)
+    };
     if findings.iter().any(|finding| fails(&finding)) {
         Exit::Unhealthy
-    } else if unobserved.needed.iter().any(|gap| matches!(gap.why, Why::Forbidden(_))) {
+    } else if unobserved
+        .needed
+        .iter()
+        .any(|gap| matches!(gap.why, Why::Forbidden(_)))
+    {
         Exit::Forbidden
     } else if unobserved.needed.is_empty() {
         Exit::Ok
@@ -112,7 +135,9 @@ pub(super) enum Standing<'a> {
 
 /// The state of the server of one ordinal.
 pub(super) fn standing(seen: &Snapshot, ordinal: Ordinal) -> Standing<'_> {
-    let Some(member) = seen.members.get(&ordinal) else { return Standing::Down };
+    let Some(member) = seen.members.get(&ordinal) else {
+        return Standing::Down;
+    };
     let why = match &member.server {
         Fact::Known(_) => return Standing::Up,
         Fact::Unknown(why) => why,
@@ -127,9 +152,19 @@ pub(super) fn standing(seen: &Snapshot, ordinal: Ordinal) -> Standing<'_> {
                 Standing::Down
             }
         }
-        Why::NoSql { obstacle: Obstacle::Unresponsive, .. } => Standing::Hung,
-        Why::NoSql { obstacle: Obstacle::NoSocket | Obstacle::Starting, .. } if files.is_ok() => Standing::Quiet,
-        Why::TimedOut(_) if files.is_ok_and(|disk| matches!(disk.process, ServerProcess::Running { state: 'T', .. })) => {
+        Why::NoSql {
+            obstacle: Obstacle::Unresponsive,
+            ..
+        } => Standing::Hung,
+        Why::NoSql {
+            obstacle: Obstacle::NoSocket | Obstacle::Starting,
+            ..
+        } if files.is_ok() => Standing::Quiet,
+        Why::TimedOut(_)
+            if files.is_ok_and(|disk| {
+                matches!(disk.process, ServerProcess::Running { state: 'T', .. })
+            }) =>
+        {
             Standing::Hung
         }
         _ => Standing::Unseen(why),
@@ -139,10 +174,16 @@ pub(super) fn standing(seen: &Snapshot, ordinal: Ordinal) -> Standing<'_> {
 /// The container that runs the server.
 pub(super) fn database<'a>(seen: &Snapshot, member: &'a Member) -> Option<&'a Container> {
     let name = &seen.objects.stateful_set.layout.container;
-    member.pod.as_ref()?.containers.iter().find(|container| container.name == *name)
+    member
+        .pod
+        .as_ref()?
+        .containers
+        .iter()
+        .find(|container| container.name == *name)
 }
 
 /// Whether the database container of this member runs, as the API server reports.
 pub(super) fn runs(seen: &Snapshot, member: &Member) -> bool {
-    database(seen, member).is_some_and(|container| matches!(container.state, ContainerState::Running { .. }))
+    database(seen, member)
+        .is_some_and(|container| matches!(container.state, ContainerState::Running { .. }))
 }

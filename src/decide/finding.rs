@@ -70,7 +70,14 @@ pub struct Reason {
 impl Finding {
     #[must_use]
     pub fn new(rule: &'static Rule, summary: impl Into<String>) -> Self {
-        Self { rule, summary: summary.into(), pods: Vec::new(), evidence: Vec::new(), next: Vec::new(), reason: None }
+        Self {
+            rule,
+            summary: summary.into(),
+            pods: Vec::new(),
+            evidence: Vec::new(),
+            next: Vec::new(),
+            reason: None,
+        }
     }
 
     /// The pods it is about.
@@ -83,7 +90,10 @@ impl Finding {
     /// A piece of evidence.
     #[must_use]
     pub fn seen(mut self, source: impl Into<String>, value: impl ToString) -> Self {
-        self.evidence.push(Evidence { source: source.into(), value: value.to_string() });
+        self.evidence.push(Evidence {
+            source: source.into(),
+            value: value.to_string(),
+        });
         self
     }
 
@@ -134,7 +144,19 @@ impl NextCommand {
     /// `sql --write` on one pod of a cluster.
     #[must_use]
     pub fn write(cluster: &str, pod: &str, statement: &str) -> Self {
-        Self::Plugin(["sql", cluster, "--on", pod, "--write", "--execute", statement].map(str::to_owned).to_vec())
+        Self::Plugin(
+            [
+                "sql",
+                cluster,
+                "--on",
+                pod,
+                "--write",
+                "--execute",
+                statement,
+            ]
+            .map(str::to_owned)
+            .to_vec(),
+        )
     }
 }
 

@@ -31,39 +31,84 @@ pub enum ScheduleState {
 impl Schedule {
     /// A `Backup` or a `PhysicalBackup`.
     #[must_use]
-    pub fn of_operator(backup: &OperatorBackup, view: Option<&OperatorView>, now: Timestamp) -> Self {
-        let waits = backup.complete.as_ref().is_some_and(|complete| complete.waits_for_ready());
+    pub fn of_operator(
+        backup: &OperatorBackup,
+        view: Option<&OperatorView>,
+        now: Timestamp,
+    ) -> Self {
+        let waits = backup
+            .complete
+            .as_ref()
+            .is_some_and(|complete| complete.waits_for_ready());
         let state = match backup.last_failure() {
             _ if backup.suspended => ScheduleState::Suspended,
             Some((_, why)) => ScheduleState::Failed(why),
             None if waits || backup.is_late(now) => ScheduleState::Late(match view {
-                Some(view) if view.spec.suspended => "mariadb-operator is suspended for this cluster".to_owned(),
+                Some(view) if view.spec.suspended => {
+                    "mariadb-operator is suspended for this cluster".to_owned()
+                }
                 Some(view) if view.status.denies("Ready") => {
-                    format!("mariadb-operator waits until the cluster is Ready: {}", view.says())
+                    format!(
+                        "mariadb-operator waits until the cluster is Ready: {}",
+                        view.says()
+                    )
                 }
                 _ => "mariadb-operator has started no Job, and gives no reason".to_owned(),
             }),
             None if backup.is_running() => ScheduleState::Running,
-            None => backup.last_success().map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
+            None => backup
+                .last_success()
+                .map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
         };
-        let kind = if backup.kind == BackupKind::Logical { "backup" } else { "physicalbackup" };
-        let (object, cron, storage) = (format!("{kind}/{}", backup.name), backup.schedule.clone(), backup.storage.clone());
-        Self { object, cron, storage, last_success: backup.last_success(), state }
+        let kind = if backup.kind == BackupKind::Logical {
+            "backup"
+        } else {
+            "physicalbackup"
+        };
+        let (object, cron, storage) = (
+            format!("{kind}/{}", backup.name),
+            backup.schedule.clone(),
+            backup.storage.clone(),
+        );
+        Self {
+            object,
+            cron,
+            storage,
+            last_success: backup.last_success(),
+            state,
+        }
     }
 
     #[must_use]
     pub fn of_cron_job(job: &BackupCronJob, now: Timestamp) -> Self {
-        let is_late = job.last_success.or(job.created).is_some_and(|since| is_overdue(&job.cron, since, now));
+        let is_late = job
+            .last_success
+            .or(job.created)
+            .is_some_and(|since| is_overdue(&job.cron, since, now));
         let state = match job.last_scheduled {
             _ if job.suspended => ScheduleState::Suspended,
-            Some(at) if job.running && is_late => ScheduleState::Late(format!("its Job of {at} has not ended")),
+            Some(at) if job.running && is_late => {
+                ScheduleState::Late(format!("its Job of {at} has not ended"))
+            }
             _ if job.running => ScheduleState::Running,
-            Some(at) if job.last_success < Some(at) => ScheduleState::Failed(format!("its Job of {at} did not succeed")),
-            _ if is_late => ScheduleState::Late("Kubernetes has started no Job: the events of the CronJob show why".to_owned()),
-            _ => job.last_success.map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
+            Some(at) if job.last_success < Some(at) => {
+                ScheduleState::Failed(format!("its Job of {at} did not succeed"))
+            }
+            _ if is_late => ScheduleState::Late(
+                "Kubernetes has started no Job: the events of the CronJob show why".to_owned(),
+            ),
+            _ => job
+                .last_success
+                .map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
         };
         let (object, cron) = (format!("cronjob/{}", job.name), Some(job.cron.clone()));
-        Self { object, cron, storage: job.storage.clone(), last_success: job.last_success, state }
+        Self {
+            object,
+            cron,
+            storage: job.storage.clone(),
+            last_success: job.last_success,
+            state,
+        }
     }
 }
 

@@ -44,9 +44,17 @@ impl Settlement {
 pub fn settled(first: &Snapshot, second: &Snapshot) -> Settlement {
     let mut moved = Vec::new();
     if first.objects.stateful_set.uid != second.objects.stateful_set.uid {
-        return Settlement { moved: vec!["the StatefulSet was replaced by another one".to_owned()], ..Settlement::default() };
+        return Settlement {
+            moved: vec!["the StatefulSet was replaced by another one".to_owned()],
+            ..Settlement::default()
+        };
     }
-    let ordinals: BTreeSet<Ordinal> = first.members.keys().chain(second.members.keys()).copied().collect();
+    let ordinals: BTreeSet<Ordinal> = first
+        .members
+        .keys()
+        .chain(second.members.keys())
+        .copied()
+        .collect();
     for ordinal in ordinals {
         let name = second.pod_name(ordinal);
         let (before, after) = (first.members.get(&ordinal), second.members.get(&ordinal));
@@ -55,22 +63,38 @@ pub fn settled(first: &Snapshot, second: &Snapshot) -> Settlement {
             moved.extend(server_moved(&name, before, after));
         }
     }
-    moved.extend(Groups::of(second).unsettled().then(|| "members of one component report different members".to_owned()));
+    moved.extend(
+        Groups::of(second)
+            .unsettled()
+            .then(|| "members of one component report different members".to_owned()),
+    );
     let unseen = unobserved(second).needed.into_iter().map(|gap| {
         let place = gap.pod.map(|pod| format!(" of {pod}")).unwrap_or_default();
         format!("the {}{place} could not be read: {}", gap.fact, gap.why)
     });
-    Settlement { moved, unseen: unseen.collect(), too_soon: too_soon(first, second) }
+    Settlement {
+        moved,
+        unseen: unseen.collect(),
+        too_soon: too_soon(first, second),
+    }
 }
 
 /// The first server whose two samples are not far enough apart.
 fn too_soon(first: &Snapshot, second: &Snapshot) -> Option<String> {
     first.members.iter().find_map(|(ordinal, before)| {
-        let (before, after) = (before.server.known().ok()?, second.members.get(ordinal)?.server.known().ok()?);
+        let (before, after) = (
+            before.server.known().ok()?,
+            second.members.get(ordinal)?.server.known().ok()?,
+        );
         let apart = after.asked.duration_since(before.asked);
         let enough = Duration::try_from(apart).is_ok_and(|apart| apart >= APART);
         let (name, needed) = (second.pod_name(*ordinal), APART.as_secs());
-        (!enough).then(|| format!("the checks of {name} are {:.1} s apart; {needed} s are required", apart.as_secs_f64()))
+        (!enough).then(|| {
+            format!(
+                "the checks of {name} are {:.1} s apart; {needed} s are required",
+                apart.as_secs_f64()
+            )
+        })
     })
 }
 
@@ -83,7 +107,9 @@ fn pod_moved(name: &str, before: Option<&Pod>, after: Option<&Pod>) -> Option<St
         (None, None) => None,
         (Some(_), None) => Some(format!("the pod {name} is gone")),
         (None, Some(_)) => Some(format!("the pod {name} is new")),
-        (Some(before), Some(after)) if before.uid != after.uid => Some(format!("the pod {name} was replaced by a new one")),
+        (Some(before), Some(after)) if before.uid != after.uid => {
+            Some(format!("the pod {name} was replaced by a new one"))
+        }
         (Some(before), Some(after)) if restarts(before) != restarts(after) => {
             Some(format!("a container of {name} was restarted"))
         }
@@ -95,7 +121,10 @@ fn pod_moved(name: &str, before: Option<&Pod>, after: Option<&Pod>) -> Option<St
 }
 
 fn restarts(pod: &Pod) -> u32 {
-    pod.containers.iter().map(|container| container.restarts).sum()
+    pod.containers
+        .iter()
+        .map(|container| container.restarts)
+        .sum()
 }
 
 fn server_moved(name: &str, before: &Member, after: &Member) -> Vec<String> {
@@ -107,7 +136,14 @@ fn server_moved(name: &str, before: &Member, after: &Member) -> Vec<String> {
     };
     let mut moved = Vec::new();
     if before.read_only != after.read_only {
-        moved.push(format!("{name} became {}", if after.read_only { "read-only" } else { "writable" }));
+        moved.push(format!(
+            "{name} became {}",
+            if after.read_only {
+                "read-only"
+            } else {
+                "writable"
+            }
+        ));
     }
     match (&before.galera, &after.galera) {
         (Some(before), Some(after)) => moved.extend(galera_moved(name, before, after)),
@@ -122,31 +158,66 @@ fn galera_moved(name: &str, first: &Galera, second: &Galera) -> Vec<String> {
     let (before, after) = (&first.status, &second.status);
     let mut moved = Vec::new();
     let mut changed = |is: bool, what: String| moved.extend(is.then_some(what));
-    let states = |what: &str, before: &str, after: &str| format!("{what} of {name} changed from {before} to {after}");
+    let states = |what: &str, before: &str, after: &str| {
+        format!("{what} of {name} changed from {before} to {after}")
+    };
     for status in [before, after] {
-        let group = matches!(status.cluster_status, ClusterStatus::Primary | ClusterStatus::NonPrimary);
+        let group = matches!(
+            status.cluster_status,
+            ClusterStatus::Primary | ClusterStatus::NonPrimary
+        );
         let state = status.evs_state.as_deref().unwrap_or("unknown");
-        changed(group && state != "OPERATIONAL", format!("{name} is negotiating membership (wsrep_evs_state {state})"));
+        changed(
+            group && state != "OPERATIONAL",
+            format!("{name} is negotiating membership (wsrep_evs_state {state})"),
+        );
     }
-    changed(before.cluster_status != after.cluster_status, format!("{name} changed its component ({:?})", after.cluster_status));
-    changed(before.gcomm_uuid != after.gcomm_uuid, format!("{name} left the group and rejoined"));
+    changed(
+        before.cluster_status != after.cluster_status,
+        format!("{name} changed its component ({:?})", after.cluster_status),
+    );
+    changed(
+        before.gcomm_uuid != after.gcomm_uuid,
+        format!("{name} left the group and rejoined"),
+    );
     changed(
         before.local_state != after.local_state,
-        states("wsrep_local_state_comment", &before.state_comment, &after.state_comment),
+        states(
+            "wsrep_local_state_comment",
+            &before.state_comment,
+            &after.state_comment,
+        ),
     );
     changed(
-        members(first) != members(second) || before.incoming_addresses.len() != after.incoming_addresses.len(),
-        states("the member list", &members(first).join(", "), &members(second).join(", ")),
+        members(first) != members(second)
+            || before.incoming_addresses.len() != after.incoming_addresses.len(),
+        states(
+            "the member list",
+            &members(first).join(", "),
+            &members(second).join(", "),
+        ),
     );
     let number = |id: Option<u64>| id.map_or_else(|| "none".to_owned(), |id| id.to_string());
-    changed(before.conf_id != after.conf_id, states("wsrep_cluster_conf_id", &number(before.conf_id), &number(after.conf_id)));
     changed(
-        before.cluster_state_uuid != after.cluster_state_uuid || before.local_state_uuid != after.local_state_uuid,
+        before.conf_id != after.conf_id,
+        states(
+            "wsrep_cluster_conf_id",
+            &number(before.conf_id),
+            &number(after.conf_id),
+        ),
+    );
+    changed(
+        before.cluster_state_uuid != after.cluster_state_uuid
+            || before.local_state_uuid != after.local_state_uuid,
         format!("{name} has another state UUID now"),
     );
     changed(
         after.last_committed < before.last_committed,
-        states("the position", &number(before.last_committed), &number(after.last_committed)),
+        states(
+            "the position",
+            &number(before.last_committed),
+            &number(after.last_committed),
+        ),
     );
     moved.dedup();
     moved
@@ -154,15 +225,29 @@ fn galera_moved(name: &str, first: &Galera, second: &Galera) -> Vec<String> {
 
 /// Names in a member's own view, in its order.
 fn members(galera: &Galera) -> Vec<&str> {
-    galera.view.iter().map(|member| member.name.as_str()).collect()
+    galera
+        .view
+        .iter()
+        .map(|member| member.name.as_str())
+        .collect()
 }
 
 fn replication_moved(name: &str, before: &Server, after: &Server) -> Vec<String> {
     let mut moved = Vec::new();
     let sources = |server: &Server| -> Vec<String> {
-        server.channels.iter().map(|channel| format!("{}:{}", channel.source_host, channel.source_port)).collect()
+        server
+            .channels
+            .iter()
+            .map(|channel| format!("{}:{}", channel.source_host, channel.source_port))
+            .collect()
     };
-    let or_none = |sources: Vec<String>| if sources.is_empty() { "no server".to_owned() } else { sources.join(", ") };
+    let or_none = |sources: Vec<String>| {
+        if sources.is_empty() {
+            "no server".to_owned()
+        } else {
+            sources.join(", ")
+        }
+    };
     let threads = |channel: &Channel| (channel.io, channel.sql_running);
     if sources(before) != sources(after) {
         moved.push(format!(
@@ -170,7 +255,12 @@ fn replication_moved(name: &str, before: &Server, after: &Server) -> Vec<String>
             or_none(sources(before)),
             or_none(sources(after))
         ));
-    } else if !before.channels.iter().map(threads).eq(after.channels.iter().map(threads)) {
+    } else if !before
+        .channels
+        .iter()
+        .map(threads)
+        .eq(after.channels.iter().map(threads))
+    {
         moved.push(format!("a replication thread of {name} started or stopped"));
     }
     if !after.gtid.current_pos.covers(&before.gtid.current_pos) {
@@ -188,7 +278,9 @@ mod tests {
 
     use super::*;
     use crate::model::fact::Fact;
-    use crate::model::testing::{cut_off, galera_of, gtids, healthy_galera, healthy_replication, noon, server_of, silence};
+    use crate::model::testing::{
+        cut_off, galera_of, gtids, healthy_galera, healthy_replication, noon, server_of, silence,
+    };
 
     /// The same check, so many seconds later.
     fn later(seen: &Snapshot, seconds: i64) -> Snapshot {
@@ -214,7 +306,10 @@ mod tests {
             let mut second = later(&first, 8);
             for ordinal in 0..3 {
                 match &mut server_of(&mut second, ordinal).galera {
-                    Some(galera) => galera.status.last_committed = galera.status.last_committed.map(|seqno| seqno + 100),
+                    Some(galera) => {
+                        galera.status.last_committed =
+                            galera.status.last_committed.map(|seqno| seqno + 100)
+                    }
                     None => server_of(&mut second, ordinal).gtid = gtids("0-10-3600", "0-10-3600"),
                 }
             }
@@ -227,7 +322,10 @@ mod tests {
         let first = healthy_galera();
         let soon = settled(&first, &later(&first, 7));
         assert!(soon.moved.is_empty() && !soon.is_settled());
-        assert_eq!(soon.too_soon.unwrap(), "the checks of db-0 are 7.0 s apart; 8 s are required");
+        assert_eq!(
+            soon.too_soon.unwrap(),
+            "the checks of db-0 are 7.0 s apart; 8 s are required"
+        );
         // A clock that was set back proves nothing.
         assert!(!settled(&later(&first, 60), &first).is_settled());
     }
@@ -240,14 +338,40 @@ mod tests {
                 |seen| galera_of(seen, 1).status.evs_state = Some("GATHER".into()),
                 "negotiating membership (wsrep_evs_state GATHER)",
             ),
-            (|seen| galera_of(seen, 1).status.cluster_status = ClusterStatus::NonPrimary, "db-1 changed its component"),
-            (|seen| drop(galera_of(seen, 1).view.pop()), "the member list of db-1 changed from db-0, db-1, db-2 to db-0, db-1"),
-            (|seen| galera_of(seen, 1).status.conf_id = Some(9), "wsrep_cluster_conf_id of db-1 changed from 3 to 9"),
-            (|seen| galera_of(seen, 1).status.last_committed = Some(1), "the position of db-1 changed from 3 to 1"),
-            (|seen| galera_of(seen, 1).status.gcomm_uuid = None, "db-1 left the group and rejoined"),
-            (|seen| seen.members.get_mut(&Ordinal(2)).unwrap().pod = None, "the pod db-2 is gone"),
             (
-                |seen| seen.members.get_mut(&Ordinal(2)).unwrap().pod.as_mut().unwrap().uid = "new".into(),
+                |seen| galera_of(seen, 1).status.cluster_status = ClusterStatus::NonPrimary,
+                "db-1 changed its component",
+            ),
+            (
+                |seen| drop(galera_of(seen, 1).view.pop()),
+                "the member list of db-1 changed from db-0, db-1, db-2 to db-0, db-1",
+            ),
+            (
+                |seen| galera_of(seen, 1).status.conf_id = Some(9),
+                "wsrep_cluster_conf_id of db-1 changed from 3 to 9",
+            ),
+            (
+                |seen| galera_of(seen, 1).status.last_committed = Some(1),
+                "the position of db-1 changed from 3 to 1",
+            ),
+            (
+                |seen| galera_of(seen, 1).status.gcomm_uuid = None,
+                "db-1 left the group and rejoined",
+            ),
+            (
+                |seen| seen.members.get_mut(&Ordinal(2)).unwrap().pod = None,
+                "the pod db-2 is gone",
+            ),
+            (
+                |seen| {
+                    seen.members
+                        .get_mut(&Ordinal(2))
+                        .unwrap()
+                        .pod
+                        .as_mut()
+                        .unwrap()
+                        .uid = "new".into()
+                },
                 "the pod db-2 was replaced by a new one",
             ),
         ];
@@ -255,19 +379,39 @@ mod tests {
             let first = healthy_galera();
             let mut second = later(&first, 9);
             change(&mut second);
-            assert!(moved(&first, &second).contains(says), "{says}: {}", moved(&first, &second));
+            assert!(
+                moved(&first, &second).contains(says),
+                "{says}: {}",
+                moved(&first, &second)
+            );
         }
         let replication: [(Change, &str); 4] = [
-            (|seen| server_of(seen, 0).read_only = true, "db-0 became read-only"),
-            (|seen| server_of(seen, 1).channels[0].sql_running = false, "a replication thread of db-1 started or stopped"),
-            (|seen| server_of(seen, 1).channels.clear(), "and now replicates from no server"),
-            (|seen| server_of(seen, 1).gtid = gtids("0-10-3000", "0-10-3000"), "the position of db-1 did not advance"),
+            (
+                |seen| server_of(seen, 0).read_only = true,
+                "db-0 became read-only",
+            ),
+            (
+                |seen| server_of(seen, 1).channels[0].sql_running = false,
+                "a replication thread of db-1 started or stopped",
+            ),
+            (
+                |seen| server_of(seen, 1).channels.clear(),
+                "and now replicates from no server",
+            ),
+            (
+                |seen| server_of(seen, 1).gtid = gtids("0-10-3000", "0-10-3000"),
+                "the position of db-1 did not advance",
+            ),
         ];
         for (change, says) in replication {
             let first = healthy_replication();
             let mut second = later(&first, 9);
             change(&mut second);
-            assert!(moved(&first, &second).contains(says), "{says}: {}", moved(&first, &second));
+            assert!(
+                moved(&first, &second).contains(says),
+                "{says}: {}",
+                moved(&first, &second)
+            );
         }
     }
 
@@ -275,10 +419,16 @@ mod tests {
     fn a_cluster_is_not_settled_if_a_server_does_not_respond() {
         let (mut first, mut second) = (healthy_galera(), later(&healthy_galera(), 9));
         silence(&mut second, 1);
-        assert!(moved(&first, &second).contains("db-1 does not respond any more: no response within 3s"));
+        assert!(
+            moved(&first, &second)
+                .contains("db-1 does not respond any more: no response within 3s")
+        );
         silence(&mut first, 1);
         let settlement = settled(&first, &second);
         assert_eq!(settlement.moved, Vec::<String>::new());
-        assert_eq!(settlement.unseen, ["the server of db-1 could not be read: no response within 3s"]);
+        assert_eq!(
+            settlement.unseen,
+            ["the server of db-1 could not be read: no response within 3s"]
+        );
     }
 }

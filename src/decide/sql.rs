@@ -75,8 +75,12 @@ pub fn may_write(on: &On) -> Result<(), Failure> {
             .hint("name one server with --on POD; `kubectl mariadb status` shows their roles"))
     };
     match on {
-        On::All => refuse("--write cannot be used with --on all: the same change on every server breaks replication"),
-        On::Replica => refuse("--write cannot be used with --on replica: any replica could be chosen"),
+        On::All => refuse(
+            "--write cannot be used with --on all: the same change on every server breaks replication",
+        ),
+        On::Replica => {
+            refuse("--write cannot be used with --on replica: any replica could be chosen")
+        }
         On::Primary | On::Pod(_) => Ok(()),
     }
 }
@@ -89,7 +93,11 @@ pub fn refuse_data(statement: &Statement, quoting: Quoting) -> Result<(), Failur
     if only_configures(&statement.text, quoting) {
         return Ok(());
     }
-    Err(Failure::new(Kind::Refused, "this server accepts no changes of data: it is a replica, or read-only").hint(LOCAL))
+    Err(Failure::new(
+        Kind::Refused,
+        "this server accepts no changes of data: it is a replica, or read-only",
+    )
+    .hint(LOCAL))
 }
 
 const LOCAL: &str = "SET GLOBAL, STOP SLAVE, CHANGE MASTER and other statements that change this server alone can run here";
@@ -101,7 +109,9 @@ const LOCAL: &str = "SET GLOBAL, STOP SLAVE, CHANGE MASTER and other statements 
 pub fn guarded(texts: &[String], quoting: Quoting, write: bool) -> Result<Vec<Statement>, Failure> {
     let mut statements = Vec::new();
     for text in texts {
-        let wrong = |line: usize, what: &str| Err(Failure::new(Kind::Usage, format!("line {line}: {what}")));
+        let wrong = |line: usize, what: &str| {
+            Err(Failure::new(Kind::Usage, format!("line {line}: {what}")))
+        };
         let split = match split(text, quoting, ";") {
             Ok(split) => split,
             Err(problem) => return wrong(problem.line, &problem.what),
@@ -109,18 +119,28 @@ pub fn guarded(texts: &[String], quoting: Quoting, write: bool) -> Result<Vec<St
         let lines = text.len() - split.rest.trim_start().len();
         let line = 1 + text.get(..lines).unwrap_or_default().matches('\n').count();
         if split.open {
-            return wrong(line, "a quote or a comment that begins here or later does not end");
+            return wrong(
+                line,
+                "a quote or a comment that begins here or later does not end",
+            );
         }
         statements.extend(split.statements);
         if !split.rest.trim().is_empty() {
-            statements.push(Statement { text: split.rest.trim().to_owned(), line, vertical: false });
+            statements.push(Statement {
+                text: split.rest.trim().to_owned(),
+                line,
+                vertical: false,
+            });
         }
     }
     if statements.is_empty() {
-        return Err(Failure::new(Kind::Usage, "there is no statement to run").hint("give one with -e, a file with -f, or stdin"));
+        return Err(Failure::new(Kind::Usage, "there is no statement to run")
+            .hint("give one with -e, a file with -f, or stdin"));
     }
     if !write {
-        statements.iter().try_for_each(|statement| refuse_writing(statement, quoting))?;
+        statements
+            .iter()
+            .try_for_each(|statement| refuse_writing(statement, quoting))?;
     }
     Ok(statements)
 }
@@ -166,16 +186,27 @@ pub fn choose(seen: &Snapshot, on: &On, effect: SqlEffect) -> Result<ServerChoic
 /// # Errors
 /// There is none.
 pub fn any(seen: &Snapshot) -> Result<(), Failure> {
-    if seen.members.is_empty() { Err(too_few_respond(seen)) } else { Ok(()) }
+    if seen.members.is_empty() {
+        Err(too_few_respond(seen))
+    } else {
+        Ok(())
+    }
 }
 
 fn named(seen: &Snapshot, name: &str, write: bool) -> Result<ServerChoice, Failure> {
     let set = &seen.target.name;
     let ordinal = Ordinal::of_pod(set, name).filter(|ordinal| seen.members.contains_key(ordinal));
     let Some(ordinal) = ordinal else {
-        let pods: Vec<String> = seen.members.keys().map(|ordinal| seen.pod_name(*ordinal)).collect();
-        return Err(Failure::new(Kind::NotFound, format!("StatefulSet {set} has no pod {name}"))
-            .hint(format!("its pods: {}", pods.join(", "))));
+        let pods: Vec<String> = seen
+            .members
+            .keys()
+            .map(|ordinal| seen.pod_name(*ordinal))
+            .collect();
+        return Err(Failure::new(
+            Kind::NotFound,
+            format!("StatefulSet {set} has no pod {name}"),
+        )
+        .hint(format!("its pods: {}", pods.join(", "))));
     };
     match seen.members[&ordinal].server.known() {
         Ok(_) | Err(Why::NotAsked) => {}
@@ -184,7 +215,10 @@ fn named(seen: &Snapshot, name: &str, write: bool) -> Result<ServerChoice, Failu
     if write {
         writable(seen, ordinal)?;
     }
-    Ok(ServerChoice { ordinal, role: ChosenRole::Named })
+    Ok(ServerChoice {
+        ordinal,
+        role: ChosenRole::Named,
+    })
 }
 
 /// Whether a named pod accepts writes that reach the others: it is the primary, or a Synced member of the only primary component.
@@ -197,14 +231,20 @@ fn writable(seen: &Snapshot, ordinal: Ordinal) -> Result<(), Failure> {
     let best = primary(seen)?;
     match best.role {
         ChosenRole::Synced if synced(seen).contains(&ordinal) => Ok(()),
-        ChosenRole::Synced => {
-            Err(Failure::new(Kind::Refused, format!("{pod} is no Synced member of the primary component: it accepts no writes"))
-                .hint(format!("{} is one: name it with --on, or omit --on", seen.pod_name(best.ordinal))))
-        }
+        ChosenRole::Synced => Err(Failure::new(
+            Kind::Refused,
+            format!("{pod} is no Synced member of the primary component: it accepts no writes"),
+        )
+        .hint(format!(
+            "{} is one: name it with --on, or omit --on",
+            seen.pod_name(best.ordinal)
+        ))),
         _ if best.ordinal == ordinal => Ok(()),
         _ => {
             let primary = seen.pod_name(best.ordinal);
-            let message = format!("{pod} is not the primary, {primary} is: data written on {pod} reaches no other server");
+            let message = format!(
+                "{pod} is not the primary, {primary} is: data written on {pod} reaches no other server"
+            );
             Err(Failure::new(Kind::Refused, message).hint(LOCAL))
         }
     }
@@ -218,35 +258,64 @@ fn primary(seen: &Snapshot) -> Result<ServerChoice, Failure> {
             Some((ordinal, _)) => Ok(found(ordinal, ChosenRole::Single)),
             None => Err(too_few_respond(seen)),
         },
-        Topology::Replication { primary: Primary::Pod(ordinal) } => {
+        Topology::Replication {
+            primary: Primary::Pod(ordinal),
+        } => {
             let writers: Vec<Ordinal> = writers(seen).filter(|writer| *writer != ordinal).collect();
             match seen.members[&ordinal].server.known() {
-                _ if !writers.is_empty() => Err(several(seen, writers.into_iter().chain([ordinal]))),
+                _ if !writers.is_empty() => {
+                    Err(several(seen, writers.into_iter().chain([ordinal])))
+                }
                 Ok(_) => Ok(found(ordinal, ChosenRole::Primary)),
-                Err(why) => Err(unseen(format!("the primary {} cannot be queried: {why}", seen.pod_name(ordinal)), why)),
+                Err(why) => Err(unseen(
+                    format!(
+                        "the primary {} cannot be queried: {why}",
+                        seen.pod_name(ordinal)
+                    ),
+                    why,
+                )),
             }
         }
-        Topology::Replication { primary: Primary::Outside { host, .. } } => {
-            Err(Failure::new(Kind::Other, format!("the primary is {host}, which is no pod of {}", seen.target.name))
-                .hint(ELSEWHERE))
-        }
-        Topology::Replication { primary: Primary::Several(pods) } => Err(several(seen, pods)),
+        Topology::Replication {
+            primary: Primary::Outside { host, .. },
+        } => Err(Failure::new(
+            Kind::Other,
+            format!(
+                "the primary is {host}, which is no pod of {}",
+                seen.target.name
+            ),
+        )
+        .hint(ELSEWHERE)),
+        Topology::Replication {
+            primary: Primary::Several(pods),
+        } => Err(several(seen, pods)),
         Topology::Independent => Err(several(seen, answers(seen).map(|(ordinal, _)| ordinal))),
-        Topology::Replication { primary: Primary::Unclear } | Topology::Unknown { .. } => Err(too_few_respond(seen)),
+        Topology::Replication {
+            primary: Primary::Unclear,
+        }
+        | Topology::Unknown { .. } => Err(too_few_respond(seen)),
     }
 }
 
-const ELSEWHERE: &str = "choose a server with --on POD or --on replica, or query every server with --on all";
+const ELSEWHERE: &str =
+    "choose a server with --on POD or --on replica, or query every server with --on all";
 
 fn answers(seen: &Snapshot) -> impl Iterator<Item = (Ordinal, &Server)> {
-    seen.members.iter().filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
+    seen.members
+        .iter()
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
 }
 
 /// Writable servers that replicate from no pod of the StatefulSet.
 fn writers(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
-    let follows = |ordinal, channel: &Channel| matches!(source_of(seen, ordinal, channel), Source::Pod(_));
+    let follows =
+        |ordinal, channel: &Channel| matches!(source_of(seen, ordinal, channel), Source::Pod(_));
     let leads = move |(ordinal, server): &(Ordinal, &Server)| {
-        !server.read_only && !server.channels.iter().any(|channel| follows(*ordinal, channel))
+        !server.read_only
+            && !server
+                .channels
+                .iter()
+                .any(|channel| follows(*ordinal, channel))
     };
     answers(seen).filter(leads).map(|(ordinal, _)| ordinal)
 }
@@ -255,23 +324,39 @@ fn writers(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
 pub(super) fn synced(seen: &Snapshot) -> Vec<Ordinal> {
     let is_synced = |ordinal: &Ordinal| {
         let server = seen.members[ordinal].server.known().ok();
-        server.and_then(|server| server.galera.as_ref()).is_some_and(|galera| galera.status.serves())
+        server
+            .and_then(|server| server.galera.as_ref())
+            .is_some_and(|galera| galera.status.serves())
     };
-    Groups::of(seen).primaries().flat_map(|component| component.ordinals.iter().copied()).filter(is_synced).collect()
+    Groups::of(seen)
+        .primaries()
+        .flat_map(|component| component.ordinals.iter().copied())
+        .filter(is_synced)
+        .collect()
 }
 
 fn galera(seen: &Snapshot) -> Result<Ordinal, Failure> {
     let groups = Groups::of(seen);
     let split = groups.split_brain();
     if !split.is_empty() {
-        let halves: Vec<String> = split.iter().map(|half| names(seen, half.ordinals.iter().copied())).collect();
-        let message = format!("split brain: {} are primary components at once, with different data", halves.join(" and "));
-        return Err(
-            Failure::new(Kind::Refused, message).hint("choose a server with --on POD, or query every server with --on all")
+        let halves: Vec<String> = split
+            .iter()
+            .map(|half| names(seen, half.ordinals.iter().copied()))
+            .collect();
+        let message = format!(
+            "split brain: {} are primary components at once, with different data",
+            halves.join(" and ")
         );
+        return Err(Failure::new(Kind::Refused, message)
+            .hint("choose a server with --on POD, or query every server with --on all"));
     }
     let members = synced(seen);
-    let is_writable = |ordinal: &&Ordinal| seen.members[*ordinal].server.known().is_ok_and(|server| !server.read_only);
+    let is_writable = |ordinal: &&Ordinal| {
+        seen.members[*ordinal]
+            .server
+            .known()
+            .is_ok_and(|server| !server.read_only)
+    };
     match members.iter().find(is_writable).or(members.first()) {
         Some(first) => Ok(*first),
         None if answers(seen).count() < seen.members.len() => Err(too_few_respond(seen)),
@@ -283,57 +368,100 @@ fn galera(seen: &Snapshot) -> Result<Ordinal, Failure> {
 fn replica(seen: &Snapshot) -> Result<ServerChoice, Failure> {
     match Topology::of(seen) {
         Topology::Galera => {
-            return Err(Failure::new(Kind::Other, "a Galera cluster has no replicas: every Synced member has the same data")
-                .hint("omit --on, or name a pod"));
+            return Err(Failure::new(
+                Kind::Other,
+                "a Galera cluster has no replicas: every Synced member has the same data",
+            )
+            .hint("omit --on, or name a pod"));
         }
         Topology::Single => {
-            return Err(Failure::new(Kind::Other, format!("{} is a single server: there is no replica", seen.target.name)));
+            return Err(Failure::new(
+                Kind::Other,
+                format!(
+                    "{} is a single server: there is no replica",
+                    seen.target.name
+                ),
+            ));
         }
         Topology::Replication { .. } | Topology::Independent | Topology::Unknown { .. } => {}
     }
-    let lag = |server: &Server| server.channels.iter().map(|channel| channel.lag_seconds.unwrap_or(u64::MAX)).max();
-    let healthy = answers(seen).filter(|(_, server)| !server.channels.is_empty() && server.channels.iter().all(Channel::runs));
+    let lag = |server: &Server| {
+        server
+            .channels
+            .iter()
+            .map(|channel| channel.lag_seconds.unwrap_or(u64::MAX))
+            .max()
+    };
+    let healthy = answers(seen).filter(|(_, server)| {
+        !server.channels.is_empty() && server.channels.iter().all(Channel::runs)
+    });
     match healthy.min_by_key(|(ordinal, server)| (lag(server), *ordinal)) {
-        Some((ordinal, _)) => Ok(ServerChoice { ordinal, role: ChosenRole::Replica }),
+        Some((ordinal, _)) => Ok(ServerChoice {
+            ordinal,
+            role: ChosenRole::Replica,
+        }),
         None if answers(seen).count() < seen.members.len() => Err(too_few_respond(seen)),
-        None => Err(Failure::new(Kind::Other, "no server is a replica whose threads run")
-            .hint("see why with `kubectl mariadb status`; to query any server, name it with --on POD")),
+        None => Err(
+            Failure::new(Kind::Other, "no server is a replica whose threads run").hint(
+                "see why with `kubectl mariadb status`; to query any server, name it with --on POD",
+            ),
+        ),
     }
 }
 
 /// The refusal if several servers match, and their data may differ.
 fn several(seen: &Snapshot, pods: impl IntoIterator<Item = Ordinal>) -> Failure {
     let pods: std::collections::BTreeSet<Ordinal> = pods.into_iter().collect();
-    let message = format!("there is no single primary: {} each could be, and their data may differ", names(seen, pods));
+    let message = format!(
+        "there is no single primary: {} each could be, and their data may differ",
+        names(seen, pods)
+    );
     Failure::new(Kind::Refused, message).hint(ELSEWHERE)
 }
 
 /// The failure if too few servers respond to choose one.
 fn too_few_respond(seen: &Snapshot) -> Failure {
-    let unresponsive = seen.members.iter().find_map(|(ordinal, member)| Some((*ordinal, member.server.known().err()?)));
+    let unresponsive = seen
+        .members
+        .iter()
+        .find_map(|(ordinal, member)| Some((*ordinal, member.server.known().err()?)));
     match unresponsive {
-        Some((ordinal, why)) => {
-            unseen(format!("no server can be chosen: {} cannot be queried: {why}", seen.pod_name(ordinal)), why)
-        }
-        None if seen.members.is_empty() => {
-            Failure::new(Kind::Other, format!("{} is scaled to 0: there is no server to query", seen.target.name))
-        }
-        None => Failure::new(Kind::Unobserved, "the servers do not report which of them is the primary").hint(ELSEWHERE),
+        Some((ordinal, why)) => unseen(
+            format!(
+                "no server can be chosen: {} cannot be queried: {why}",
+                seen.pod_name(ordinal)
+            ),
+            why,
+        ),
+        None if seen.members.is_empty() => Failure::new(
+            Kind::Other,
+            format!(
+                "{} is scaled to 0: there is no server to query",
+                seen.target.name
+            ),
+        ),
+        None => Failure::new(
+            Kind::Unobserved,
+            "the servers do not report which of them is the primary",
+        )
+        .hint(ELSEWHERE),
     }
 }
 
 fn unseen(message: String, why: &Why) -> Failure {
     match why {
-        Why::Forbidden(permission) => {
-            Failure::new(Kind::Forbidden, message).hint(format!("you need the permission to {permission}"))
-        }
+        Why::Forbidden(permission) => Failure::new(Kind::Forbidden, message)
+            .hint(format!("you need the permission to {permission}")),
         _ => Failure::new(Kind::Unobserved, message)
             .hint("see `kubectl mariadb status`; to query another server, name it with --on POD"),
     }
 }
 
 fn names(seen: &Snapshot, pods: impl IntoIterator<Item = Ordinal>) -> String {
-    pods.into_iter().map(|ordinal| seen.pod_name(ordinal)).collect::<Vec<_>>().join(", ")
+    pods.into_iter()
+        .map(|ordinal| seen.pod_name(ordinal))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 #[cfg(test)]
@@ -341,12 +469,17 @@ mod tests {
     use super::*;
     use crate::failure::Exit;
     use crate::model::testing::{
-        healthy_galera, healthy_replication, in_a_ring, server_of, silence, single, snapshot, split_brain,
+        healthy_galera, healthy_replication, in_a_ring, server_of, silence, single, snapshot,
+        split_brain,
     };
     use crate::model::wsrep::LocalState;
 
     fn chosen(seen: &Snapshot, on: &On, write: bool) -> Result<(u32, ChosenRole), (Exit, String)> {
-        let effect = if write { SqlEffect::Data } else { SqlEffect::Reads };
+        let effect = if write {
+            SqlEffect::Data
+        } else {
+            SqlEffect::Reads
+        };
         choose(seen, on, effect)
             .map(|choice| (choice.ordinal.0, choice.role))
             .map_err(|failure| (failure.exit(), failure.message))
@@ -358,32 +491,67 @@ mod tests {
 
     #[test]
     fn one_statement_that_may_not_run_stops_all() {
-        let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        let texts = |texts: &[&str]| {
+            texts
+                .iter()
+                .map(|text| (*text).to_owned())
+                .collect::<Vec<_>>()
+        };
         let run = |list: &[&str], write| guarded(&texts(list), Quoting::default(), write);
         let statements = run(&["select 1; select 2", "\n\nselect 3"], false).unwrap();
-        let told: Vec<_> = statements.iter().map(|statement| (statement.text.as_str(), statement.line)).collect();
+        let told: Vec<_> = statements
+            .iter()
+            .map(|statement| (statement.text.as_str(), statement.line))
+            .collect();
         assert_eq!(told, [("select 1", 1), ("select 2", 1), ("select 3", 3)]);
         let refusal = run(&["select 1;\ndrop\n  table t"], false).unwrap_err();
         assert_eq!(refusal.exit(), Exit::Refused);
-        assert_eq!(refusal.message, "not without --write: drop table t (DROP may change something)");
+        assert_eq!(
+            refusal.message,
+            "not without --write: drop table t (DROP may change something)"
+        );
         assert_eq!(run(&["drop table t"], true).unwrap().len(), 1);
         for text in ["", " -- nothing", "select 'open", "\\! ls"] {
-            assert_eq!(run(&[text], true).unwrap_err().exit(), Exit::Usage, "{text}");
+            assert_eq!(
+                run(&[text], true).unwrap_err().exit(),
+                Exit::Usage,
+                "{text}"
+            );
         }
         assert_eq!(
-            run(&["select 1;\n\nselect 'open"], true).unwrap_err().message,
+            run(&["select 1;\n\nselect 'open"], true)
+                .unwrap_err()
+                .message,
             "line 3: a quote or a comment that begins here or later does not end"
         );
     }
 
     #[test]
     fn healthy_clusters_have_a_server_for_everything() {
-        assert_eq!(chosen(&healthy_galera(), &On::Primary, true), Ok((0, ChosenRole::Synced)));
-        assert_eq!(chosen(&healthy_galera(), &pod(2), true), Ok((2, ChosenRole::Named)));
-        assert_eq!(chosen(&healthy_replication(), &On::Primary, true), Ok((0, ChosenRole::Primary)));
-        assert_eq!(chosen(&healthy_replication(), &On::Replica, false), Ok((1, ChosenRole::Replica)));
-        assert_eq!(chosen(&healthy_replication(), &pod(1), false), Ok((1, ChosenRole::Named)));
-        assert_eq!(chosen(&single(), &On::Primary, true), Ok((0, ChosenRole::Single)));
+        assert_eq!(
+            chosen(&healthy_galera(), &On::Primary, true),
+            Ok((0, ChosenRole::Synced))
+        );
+        assert_eq!(
+            chosen(&healthy_galera(), &pod(2), true),
+            Ok((2, ChosenRole::Named))
+        );
+        assert_eq!(
+            chosen(&healthy_replication(), &On::Primary, true),
+            Ok((0, ChosenRole::Primary))
+        );
+        assert_eq!(
+            chosen(&healthy_replication(), &On::Replica, false),
+            Ok((1, ChosenRole::Replica))
+        );
+        assert_eq!(
+            chosen(&healthy_replication(), &pod(1), false),
+            Ok((1, ChosenRole::Named))
+        );
+        assert_eq!(
+            chosen(&single(), &On::Primary, true),
+            Ok((0, ChosenRole::Single))
+        );
     }
 
     #[test]
@@ -391,11 +559,21 @@ mod tests {
         let refused = |seen: &Snapshot, on: &On| chosen(seen, on, true).unwrap_err();
         let (exit, message) = refused(&healthy_replication(), &pod(1));
         assert_eq!(exit, Exit::Refused);
-        assert!(message.starts_with("db-1 is not the primary, db-0 is"), "{message}");
+        assert!(
+            message.starts_with("db-1 is not the primary, db-0 is"),
+            "{message}"
+        );
         let mut closed = healthy_replication();
         server_of(&mut closed, 0).read_only = true;
-        assert!(refused(&closed, &On::Primary).1.starts_with("db-0 is read-only"));
-        assert_eq!(chosen(&closed, &On::Primary, false), Ok((0, ChosenRole::Primary)));
+        assert!(
+            refused(&closed, &On::Primary)
+                .1
+                .starts_with("db-0 is read-only")
+        );
+        assert_eq!(
+            chosen(&closed, &On::Primary, false),
+            Ok((0, ChosenRole::Primary))
+        );
         for on in [On::All, On::Replica] {
             assert_eq!(may_write(&on).unwrap_err().exit(), Exit::Refused);
         }
@@ -405,16 +583,32 @@ mod tests {
             assert!(choose(&closed, &on, SqlEffect::Server).is_ok(), "{on:?}");
         }
         let mut desynced = healthy_galera();
-        server_of(&mut desynced, 1).galera.as_mut().unwrap().status.local_state = LocalState::DonorDesynced;
+        server_of(&mut desynced, 1)
+            .galera
+            .as_mut()
+            .unwrap()
+            .status
+            .local_state = LocalState::DonorDesynced;
         assert!(refused(&desynced, &pod(1)).1.contains("no Synced member"));
-        assert_eq!(chosen(&desynced, &pod(1), false), Ok((1, ChosenRole::Named)));
+        assert_eq!(
+            chosen(&desynced, &pod(1), false),
+            Ok((1, ChosenRole::Named))
+        );
     }
 
     #[test]
     fn a_member_that_rejects_every_statement_is_not_chosen() {
         let mut seen = healthy_galera();
-        server_of(&mut seen, 0).galera.as_mut().unwrap().status.ready = false;
-        assert_eq!(chosen(&seen, &On::Primary, false).map(|(ordinal, _)| ordinal), Ok(1));
+        server_of(&mut seen, 0)
+            .galera
+            .as_mut()
+            .unwrap()
+            .status
+            .ready = false;
+        assert_eq!(
+            chosen(&seen, &On::Primary, false).map(|(ordinal, _)| ordinal),
+            Ok(1)
+        );
     }
 
     #[test]
@@ -426,13 +620,20 @@ mod tests {
         server_of(&mut old_primary_back, 1).channels.clear();
         server_of(&mut old_primary_back, 1).read_only = false;
         let (exit, message) = chosen(&old_primary_back, &On::Primary, false).unwrap_err();
-        assert_eq!((exit, message.contains("db-0, db-1 each could be")), (Exit::Refused, true), "{message}");
+        assert_eq!(
+            (exit, message.contains("db-0, db-1 each could be")),
+            (Exit::Refused, true),
+            "{message}"
+        );
     }
 
     #[test]
     fn each_server_of_a_ring_may_be_written_when_it_is_named() {
         let seen = in_a_ring();
-        assert_eq!(chosen(&seen, &On::Primary, true).unwrap_err().0, Exit::Refused);
+        assert_eq!(
+            chosen(&seen, &On::Primary, true).unwrap_err().0,
+            Exit::Refused
+        );
         assert_eq!(chosen(&seen, &pod(2), true), Ok((2, ChosenRole::Named)));
     }
 
@@ -441,17 +642,36 @@ mod tests {
         let mut seen = healthy_replication();
         silence(&mut seen, 0);
         for on in [On::Primary, pod(0)] {
-            assert_eq!(chosen(&seen, &on, false).unwrap_err().0, Exit::Unobserved, "{on:?}");
+            assert_eq!(
+                chosen(&seen, &on, false).unwrap_err().0,
+                Exit::Unobserved,
+                "{on:?}"
+            );
         }
-        assert_eq!(chosen(&seen, &On::Replica, false), Ok((1, ChosenRole::Replica)));
+        assert_eq!(
+            chosen(&seen, &On::Replica, false),
+            Ok((1, ChosenRole::Replica))
+        );
         silence(&mut seen, 1);
         silence(&mut seen, 2);
-        assert_eq!(chosen(&seen, &On::Replica, false).unwrap_err().0, Exit::Unobserved);
+        assert_eq!(
+            chosen(&seen, &On::Replica, false).unwrap_err().0,
+            Exit::Unobserved
+        );
         let mut galera = healthy_galera();
         silence(&mut galera, 0);
-        assert_eq!(chosen(&galera, &On::Primary, true), Ok((1, ChosenRole::Synced)));
-        assert_eq!(chosen(&snapshot([]), &On::Primary, false).unwrap_err().0, Exit::Failed);
-        assert_eq!(any(&snapshot([])).unwrap_err().message, "db is scaled to 0: there is no server to query");
+        assert_eq!(
+            chosen(&galera, &On::Primary, true),
+            Ok((1, ChosenRole::Synced))
+        );
+        assert_eq!(
+            chosen(&snapshot([]), &On::Primary, false).unwrap_err().0,
+            Exit::Failed
+        );
+        assert_eq!(
+            any(&snapshot([])).unwrap_err().message,
+            "db is scaled to 0: there is no server to query"
+        );
     }
 
     #[test]
@@ -460,11 +680,21 @@ mod tests {
         for replica in [1, 2] {
             server_of(&mut seen, replica).channels[0].sql_running = false;
         }
-        assert_eq!(chosen(&seen, &On::Replica, false).unwrap_err().0, Exit::Failed);
+        assert_eq!(
+            chosen(&seen, &On::Replica, false).unwrap_err().0,
+            Exit::Failed
+        );
         for seen in [healthy_galera(), single()] {
-            assert_eq!(chosen(&seen, &On::Replica, false).unwrap_err().0, Exit::Failed);
+            assert_eq!(
+                chosen(&seen, &On::Replica, false).unwrap_err().0,
+                Exit::Failed
+            );
         }
-        let (exit, message) = chosen(&healthy_galera(), &On::Pod("db-7".to_owned()), false).unwrap_err();
-        assert_eq!((exit, message.as_str()), (Exit::Failed, "StatefulSet db has no pod db-7"));
+        let (exit, message) =
+            chosen(&healthy_galera(), &On::Pod("db-7".to_owned()), false).unwrap_err();
+        assert_eq!(
+            (exit, message.as_str()),
+            (Exit::Failed, "StatefulSet db has no pod db-7")
+        );
     }
 }

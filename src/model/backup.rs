@@ -104,7 +104,10 @@ impl Contents {
     /// The size of all rows, as far as it is known.
     #[must_use]
     pub fn data_bytes(&self) -> u64 {
-        self.databases.iter().filter_map(|database| database.data_bytes).sum()
+        self.databases
+            .iter()
+            .filter_map(|database| database.data_bytes)
+            .sum()
     }
 }
 
@@ -150,10 +153,15 @@ impl Dump {
     /// How the file differs, as one sentence.
     pub fn compare(&self, file: impl Display, size: u64, sha256: &str) -> Result<(), String> {
         if size != self.size_bytes {
-            return Err(format!("{file} has {size} bytes instead of {}", self.size_bytes));
+            return Err(format!(
+                "{file} has {size} bytes instead of {}",
+                self.size_bytes
+            ));
         }
         match &self.sha256 {
-            Some(own) if own != sha256 => Err(format!("{file} was changed since it was made: its checksum differs")),
+            Some(own) if own != sha256 => Err(format!(
+                "{file} was changed since it was made: its checksum differs"
+            )),
             _ => Ok(()),
         }
     }
@@ -179,7 +187,9 @@ impl Compression {
     /// The compression of a program.
     #[must_use]
     pub fn of(program: &str) -> Option<Self> {
-        [Self::Zstd, Self::Gzip].into_iter().find(|compression| compression.program() == program)
+        [Self::Zstd, Self::Gzip]
+            .into_iter()
+            .find(|compression| compression.program() == program)
     }
 }
 
@@ -209,7 +219,13 @@ impl Stored {
     /// A file without a description. An empty one, or a part, is incomplete.
     #[must_use]
     pub fn new(name: String, size_bytes: u64, modified: Timestamp) -> Self {
-        Self { is_cut: size_bytes == 0 || name.ends_with(".part"), name, size_bytes, modified, backup: None }
+        Self {
+            is_cut: size_bytes == 0 || name.ends_with(".part"),
+            name,
+            size_bytes,
+            modified,
+            backup: None,
+        }
     }
 
     /// Its description, or else what its name shows: mariadb-operator and most scripts write `….sql[.gz]` and `….xb[.gz]`.
@@ -217,28 +233,48 @@ impl Stored {
     /// # Errors
     /// It is no backup, or an incomplete one; as one sentence.
     pub fn described(self) -> Result<Backup, String> {
-        let Self { name, size_bytes, modified, backup, is_cut } = self;
+        let Self {
+            name,
+            size_bytes,
+            modified,
+            backup,
+            is_cut,
+        } = self;
         if let Some(backup) = backup {
             return Ok(backup);
         }
         if is_cut {
-            return Err(format!("{name} is incomplete: the program that wrote it did not finish"));
+            return Err(format!(
+                "{name} is incomplete: the program that wrote it did not finish"
+            ));
         }
         let method = method_by_name(&name).ok_or_else(|| {
             format!("{name} has no readable description {name}.json, and its name is not that of a dump (.sql) or a physical backup (.xb)")
         })?;
-        Ok(Backup::new(method, modified, Dump { compression: None, size_bytes, sha256: None }))
+        Ok(Backup::new(
+            method,
+            modified,
+            Dump {
+                compression: None,
+                size_bytes,
+                sha256: None,
+            },
+        ))
     }
 }
 
 /// How a file was made, by its extensions.
 #[must_use]
 pub fn method_by_name(name: &str) -> Option<Method> {
-    name.rsplit('/').next()?.split('.').skip(1).find_map(|extension| match extension {
-        "sql" => Some(Method::Logical),
-        "xb" | "xbstream" | "mbstream" => Some(Method::Physical),
-        _ => None,
-    })
+    name.rsplit('/')
+        .next()?
+        .split('.')
+        .skip(1)
+        .find_map(|extension| match extension {
+            "sql" => Some(Method::Logical),
+            "xb" | "xbstream" | "mbstream" => Some(Method::Physical),
+            _ => None,
+        })
 }
 
 /// The newest backup of a cluster that is known to be complete.
@@ -271,7 +307,8 @@ pub fn is_own(database: &str) -> bool {
 /// # Errors
 /// The rest of a sentence that begins with the name of the file.
 pub fn readable(text: &str) -> Result<Backup, String> {
-    let backup: Backup = serde_json::from_str(text).map_err(|problem| format!("describes no backup: {problem}"))?;
+    let backup: Backup =
+        serde_json::from_str(text).map_err(|problem| format!("describes no backup: {problem}"))?;
     if backup.format > FORMAT {
         return Err("was written by a newer version of kubectl mariadb".to_owned());
     }
@@ -300,7 +337,13 @@ impl Backup {
     /// The same for a journal, whose size is limited: a server may have thousands of databases.
     #[must_use]
     pub fn without_databases(&self) -> Self {
-        Self { contents: Contents { databases: Vec::new(), ..self.contents.clone() }, ..self.clone() }
+        Self {
+            contents: Contents {
+                databases: Vec::new(),
+                ..self.contents.clone()
+            },
+            ..self.clone()
+        }
     }
 
     /// Whether it can be loaded into a cluster as it is. A dump of another program may be incomplete, and may replace accounts.
@@ -312,9 +355,10 @@ impl Backup {
     /// `NAMESPACE/NAME`, for a sentence.
     #[must_use]
     pub fn cluster(&self) -> String {
-        self.origin
-            .as_ref()
-            .map_or_else(|| "an unknown cluster".to_owned(), |origin| format!("{}/{}", origin.namespace, origin.name))
+        self.origin.as_ref().map_or_else(
+            || "an unknown cluster".to_owned(),
+            |origin| format!("{}/{}", origin.namespace, origin.name),
+        )
     }
 
     /// The databases are as they were at this time.
@@ -329,8 +373,17 @@ impl Backup {
     /// The names of its databases, for a sentence.
     #[must_use]
     pub fn names(&self) -> String {
-        let names: Vec<&str> = self.contents.databases.iter().map(|database| database.name.as_str()).collect();
-        if names.is_empty() { "all databases".to_owned() } else { listed(&names) }
+        let names: Vec<&str> = self
+            .contents
+            .databases
+            .iter()
+            .map(|database| database.name.as_str())
+            .collect();
+        if names.is_empty() {
+            "all databases".to_owned()
+        } else {
+            listed(&names)
+        }
     }
 }
 
@@ -357,19 +410,40 @@ mod tests {
             "ended":"2026-12-21T20:00:05Z","gtid":"0-100-7","databases":[{"name":"shop","tables":3}],
             "compression":"zstd","sizeBytes":1024,"sha256":"ab"}"#;
         let backup: Backup = serde_json::from_str(text).unwrap();
-        assert_eq!((backup.names(), backup.dump.packer()), ("shop".to_owned(), "zstd"));
+        assert_eq!(
+            (backup.names(), backup.dump.packer()),
+            ("shop".to_owned(), "zstd")
+        );
         let again: Backup = serde_json::from_str(&serde_json::to_string(&backup).unwrap()).unwrap();
         assert_eq!(again, backup);
     }
 
     #[test]
     fn files_of_other_programs_are_known_by_their_names() {
-        let method =
-            |name: &str, size| Stored::new(name.to_owned(), size, Timestamp::UNIX_EPOCH).described().map(|it| it.method).ok();
-        assert_eq!(method("backup.2026-12-24T03:00:00Z.sql.gz", 9), Some(Method::Logical));
-        assert_eq!(method("backup.2026-12-24T03:00:00Z.gzip.sql", 9), Some(Method::Logical));
-        assert_eq!(method("a.sql/physicalbackup-20261224030000.xb", 9), Some(Method::Physical));
-        for (name, size) in [("db.sql", 0), ("db.sql.part", 9), ("sql", 9), ("0-backup-target.txt", 9)] {
+        let method = |name: &str, size| {
+            Stored::new(name.to_owned(), size, Timestamp::UNIX_EPOCH)
+                .described()
+                .map(|it| it.method)
+                .ok()
+        };
+        assert_eq!(
+            method("backup.2026-12-24T03:00:00Z.sql.gz", 9),
+            Some(Method::Logical)
+        );
+        assert_eq!(
+            method("backup.2026-12-24T03:00:00Z.gzip.sql", 9),
+            Some(Method::Logical)
+        );
+        assert_eq!(
+            method("a.sql/physicalbackup-20261224030000.xb", 9),
+            Some(Method::Physical)
+        );
+        for (name, size) in [
+            ("db.sql", 0),
+            ("db.sql.part", 9),
+            ("sql", 9),
+            ("0-backup-target.txt", 9),
+        ] {
             assert_eq!(method(name, size), None, "{name}");
         }
     }

@@ -27,7 +27,10 @@ impl LogStart {
             let last = start.entry(gtid.domain).or_insert(0);
             *last = gtid.sequence.max(*last);
         }
-        Self { before: start, purged: GtidState::default() }
+        Self {
+            before: start,
+            purged: GtidState::default(),
+        }
     }
 
     /// By `Event_type` and `Info` of a row of `SHOW BINLOG EVENTS`. `None`: this event does not show it.
@@ -36,11 +39,22 @@ impl LogStart {
         match kind {
             "Gtid_list" => {
                 let earlier: GtidState = info.trim_matches(['[', ']']).parse().ok()?;
-                (!earlier.is_empty()).then(|| Self { purged: earlier.clone(), ..Self::after(earlier.0) })
+                (!earlier.is_empty()).then(|| Self {
+                    purged: earlier.clone(),
+                    ..Self::after(earlier.0)
+                })
             }
             "Gtid" => {
-                let first: Gtid = info.split_whitespace().skip_while(|word| *word != "GTID").nth(1)?.parse().ok()?;
-                Some(Self::after([Gtid { sequence: first.sequence.saturating_sub(1), ..first }]))
+                let first: Gtid = info
+                    .split_whitespace()
+                    .skip_while(|word| *word != "GTID")
+                    .nth(1)?
+                    .parse()
+                    .ok()?;
+                Some(Self::after([Gtid {
+                    sequence: first.sequence.saturating_sub(1),
+                    ..first
+                }]))
             }
             _ => None,
         }
@@ -49,13 +63,20 @@ impl LogStart {
     /// Whether the log begins after this transaction.
     #[must_use]
     pub fn is_after(&self, domain: u32, sequence: u64) -> bool {
-        self.before.get(&domain).is_some_and(|last| *last >= sequence)
+        self.before
+            .get(&domain)
+            .is_some_and(|last| *last >= sequence)
     }
 
     /// Whether the log has every transaction after `position`.
     #[must_use]
     pub fn reaches(&self, position: &GtidList) -> bool {
-        self.before.iter().all(|(domain, last)| position.0.get(domain).is_some_and(|gtid| gtid.sequence >= *last))
+        self.before.iter().all(|(domain, last)| {
+            position
+                .0
+                .get(domain)
+                .is_some_and(|gtid| gtid.sequence >= *last)
+        })
     }
 }
 
@@ -64,7 +85,11 @@ impl fmt::Display for LogStart {
         if self.before.is_empty() {
             return f.write_str("begins at the first transaction");
         }
-        let domains: Vec<String> = self.before.iter().map(|(domain, last)| format!("{last} of domain {domain}")).collect();
+        let domains: Vec<String> = self
+            .before
+            .iter()
+            .map(|(domain, last)| format!("{last} of domain {domain}"))
+            .collect();
         write!(f, "begins after transaction {}", domains.join(", "))
     }
 }
@@ -85,7 +110,8 @@ mod tests {
             ("Gtid", "GTID 0-100-1", "", Some(true)),
             ("Query", "GTID 0-100-58", "", None),
         ] {
-            let reaches = LogStart::of_event(kind, info).map(|start| start.reaches(&position.parse().unwrap()));
+            let reaches = LogStart::of_event(kind, info)
+                .map(|start| start.reaches(&position.parse().unwrap()));
             assert_eq!(reaches, expected, "{kind} {info}, {position}");
         }
     }

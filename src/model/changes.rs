@@ -17,18 +17,36 @@ pub struct Extracted {
 }
 
 impl Extracted {
-    pub fn add(&mut self, Gtid { domain, server, sequence }: Gtid) {
+    pub fn add(
+        &mut self,
+        Gtid {
+            domain,
+            server,
+            sequence,
+        }: Gtid,
+    ) {
         self.count += 1;
-        match self.ranges.iter_mut().find(|range| (range.domain, range.server) == (domain, server)) {
+        match self
+            .ranges
+            .iter_mut()
+            .find(|range| (range.domain, range.server) == (domain, server))
+        {
             Some(range) => range.to = sequence,
-            None => self.ranges.push(Errant { domain, server, from: sequence, to: sequence }),
+            None => self.ranges.push(Errant {
+                domain,
+                server,
+                from: sequence,
+                to: sequence,
+            }),
         }
     }
 
     /// Whether the last transaction of `wanted` is among them.
     #[must_use]
     pub fn ends_with(&self, wanted: &Errant) -> bool {
-        self.ranges.iter().any(|range| (range.domain, range.server) == (wanted.domain, wanted.server) && range.to >= wanted.to)
+        self.ranges.iter().any(|range| {
+            (range.domain, range.server) == (wanted.domain, wanted.server) && range.to >= wanted.to
+        })
     }
 }
 
@@ -45,12 +63,18 @@ impl FromStr for Change {
     type Err = String;
 
     fn from_str(line: &str) -> Result<Self, String> {
-        let mut words = line.strip_prefix('#').unwrap_or_default().split_whitespace();
+        let mut words = line
+            .strip_prefix('#')
+            .unwrap_or_default()
+            .split_whitespace();
         let read = || {
             let (date, time) = (words.next()?, words.next()?);
             let gtid = words.skip_while(|word| *word != "GTID").nth(1)?.to_owned();
             let at = DateTime::strptime("%y%m%d %H:%M:%S", format!("{date} {time:0>8}")).ok()?;
-            Some(Self { at: at.to_zoned(TimeZone::UTC).ok()?.timestamp(), gtid })
+            Some(Self {
+                at: at.to_zoned(TimeZone::UTC).ok()?.timestamp(),
+                gtid,
+            })
         };
         read().ok_or_else(|| format!("`{line}` is no transaction"))
     }
@@ -64,7 +88,14 @@ mod tests {
     fn a_transaction_is_read() {
         let line = "#261223  3:12:52 server id 3000  end_log_pos 383 CRC32 0x2be7898f \tGTID 0-3000-7 ddl thread_id=9";
         let change: Change = line.parse().unwrap();
-        assert_eq!((change.at.to_string().as_str(), change.gtid.as_str()), ("2026-12-23T03:12:52Z", "0-3000-7"));
-        assert!("kubectl-mariadb: compression gzip".parse::<Change>().is_err());
+        assert_eq!(
+            (change.at.to_string().as_str(), change.gtid.as_str()),
+            ("2026-12-23T03:12:52Z", "0-3000-7")
+        );
+        assert!(
+            "kubectl-mariadb: compression gzip"
+                .parse::<Change>()
+                .is_err()
+        );
     }
 }

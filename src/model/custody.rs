@@ -44,9 +44,13 @@ impl Autoscaler {
     pub fn pause(&self) -> String {
         match self {
             Self::Horizontal(name) => format!("delete hpa {name}"),
-            Self::Keda(name) => format!("annotate scaledobject {name} autoscaling.keda.sh/paused=true"),
+            Self::Keda(name) => {
+                format!("annotate scaledobject {name} autoscaling.keda.sh/paused=true")
+            }
             Self::Vertical(name) => {
-                format!("patch vpa {name} --type merge -p {{\"spec\":{{\"updatePolicy\":{{\"updateMode\":\"Off\"}}}}}}")
+                format!(
+                    "patch vpa {name} --type merge -p {{\"spec\":{{\"updatePolicy\":{{\"updateMode\":\"Off\"}}}}}}"
+                )
             }
         }
     }

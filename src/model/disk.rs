@@ -80,7 +80,10 @@ impl Disk {
         match &self.gvwstate {
             // After a kill the flag proves nothing: another program may have written it (mariadb-operator does).
             StateFile::Parsed(view) => view.members.len() == 1,
-            _ => self.grastate.parsed().is_some_and(|state| state.safe_to_bootstrap == Some(true)),
+            _ => self
+                .grastate
+                .parsed()
+                .is_some_and(|state| state.safe_to_bootstrap == Some(true)),
         }
     }
 }
@@ -136,14 +139,19 @@ pub enum StateFile<T> {
 impl<T> StateFile<T> {
     /// Parses a file, given its bytes (`None`: there is no such file) and the parser of its text.
     pub fn read(bytes: Option<&[u8]>, parse: impl FnOnce(&str) -> Result<T, String>) -> Self {
-        let Some(bytes) = bytes else { return Self::Absent };
+        let Some(bytes) = bytes else {
+            return Self::Absent;
+        };
         if bytes.is_empty() {
             return Self::Empty;
         }
         let text = String::from_utf8_lossy(bytes);
         match parse(&text) {
             Ok(value) => Self::Parsed(value),
-            Err(problem) => Self::Malformed { text: text.into_owned(), problem },
+            Err(problem) => Self::Malformed {
+                text: text.into_owned(),
+                problem,
+            },
         }
     }
 
@@ -170,7 +178,11 @@ impl Space {
     #[must_use]
     pub fn used_percent(&self) -> u64 {
         let reachable = self.used + self.available;
-        if reachable == 0 { 0 } else { (self.used * 100).div_ceil(reachable) }
+        if reachable == 0 {
+            0
+        } else {
+            (self.used * 100).div_ceil(reachable)
+        }
     }
 }
 
@@ -181,7 +193,11 @@ pub enum ServerProcess {
     /// No mariadbd or mysqld is running. One that has died and is still in the process list does not run.
     None,
     /// A server runs. `state` is the letter of `/proc/PID/stat` (T = stopped by a signal); `listening` are TCP ports.
-    Running { pid: u32, state: char, listening: Vec<u16> },
+    Running {
+        pid: u32,
+        state: char,
+        listening: Vec<u16>,
+    },
 }
 
 #[cfg(test)]
@@ -195,8 +211,17 @@ mod tests {
         assert_eq!(read(None), StateFile::Absent);
         let empty = fixture!("galera-10.11/e9-joiner-killed-mid-rsync-SST-grastate.dat");
         assert_eq!(read(Some(empty.as_bytes())), StateFile::Empty);
-        assert!(read(Some(fixture!("galera-10.11/running-grastate.dat").as_bytes())).parsed().is_some());
-        let damaged = StateFile::Malformed { text: "\u{fffd}".to_owned(), problem: "it has no `uuid:` line".to_owned() };
+        assert!(
+            read(Some(
+                fixture!("galera-10.11/running-grastate.dat").as_bytes()
+            ))
+            .parsed()
+            .is_some()
+        );
+        let damaged = StateFile::Malformed {
+            text: "\u{fffd}".to_owned(),
+            problem: "it has no `uuid:` line".to_owned(),
+        };
         assert_eq!(read(Some(b"\xff")), damaged);
     }
 
@@ -204,10 +229,18 @@ mod tests {
     fn every_recorded_file_is_readable_or_empty() {
         for (path, bytes) in fixtures("grastate.dat") {
             let file = StateFile::read(Some(&bytes), Grastate::parse);
-            assert!(file == StateFile::Empty || file.parsed().is_some(), "{path}: {file:?}");
+            assert!(
+                file == StateFile::Empty || file.parsed().is_some(),
+                "{path}: {file:?}"
+            );
         }
         for (path, bytes) in fixtures("gvwstate.dat") {
-            assert!(StateFile::read(Some(&bytes), Gvwstate::parse).parsed().is_some(), "{path}");
+            assert!(
+                StateFile::read(Some(&bytes), Gvwstate::parse)
+                    .parsed()
+                    .is_some(),
+                "{path}"
+            );
         }
     }
 }

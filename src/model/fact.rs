@@ -135,10 +135,15 @@ impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotAsked => f.write_str("not queried"),
-            Self::NotRunning(what) | Self::Failed(what) | Self::NoSql { message: what, .. } => f.write_str(what),
+            Self::NotRunning(what) | Self::Failed(what) | Self::NoSql { message: what, .. } => {
+                f.write_str(what)
+            }
             Self::Forbidden(permission) => write!(f, "you may not {permission}"),
             Self::TimedOut(limit) => write!(f, "no response within {}", Seconds(*limit)),
-            Self::Unreachable(how) => write!(f, "the API server cannot reach the kubelet of its node: {how}"),
+            Self::Unreachable(how) => write!(
+                f,
+                "the API server cannot reach the kubelet of its node: {how}"
+            ),
         }
     }
 }

@@ -89,17 +89,26 @@ impl Groups {
             let ordinal = *ordinal;
             match place(member) {
                 Ok(galera) => {
-                    views.entry(ReportedView::of(galera)).or_default().insert(ordinal, galera);
+                    views
+                        .entry(ReportedView::of(galera))
+                        .or_default()
+                        .insert(ordinal, galera);
                 }
                 Err(reason) => {
                     apart.insert(ordinal, reason);
                 }
             }
         }
-        let mut components: Vec<Component> =
-            views.into_iter().flat_map(|(view, servers)| view.components(seen, &servers)).collect();
+        let mut components: Vec<Component> = views
+            .into_iter()
+            .flat_map(|(view, servers)| view.components(seen, &servers))
+            .collect();
         components.sort_by_key(|component| {
-            (!component.primary, std::cmp::Reverse(component.members.len()), component.ordinals.first().copied())
+            (
+                !component.primary,
+                std::cmp::Reverse(component.members.len()),
+                component.ordinals.first().copied(),
+            )
         });
         Self { components, apart }
     }
@@ -112,36 +121,57 @@ impl Groups {
     /// least two.
     #[must_use]
     pub fn split_brain(&self) -> Vec<&Component> {
-        let disjoint = |one: &&Component| self.primaries().any(|other| one.members.is_disjoint(&other.members));
+        let disjoint = |one: &&Component| {
+            self.primaries()
+                .any(|other| one.members.is_disjoint(&other.members))
+        };
         self.primaries().filter(disjoint).collect()
     }
 
     /// Whether Primary views differ and yet share members: the membership changed between the checks, or is changing.
     #[must_use]
     pub fn unsettled(&self) -> bool {
-        self.primaries()
-            .enumerate()
-            .any(|(index, one)| self.primaries().skip(index + 1).any(|other| !one.members.is_disjoint(&other.members)))
+        self.primaries().enumerate().any(|(index, one)| {
+            self.primaries()
+                .skip(index + 1)
+                .any(|other| !one.members.is_disjoint(&other.members))
+        })
     }
 
     /// Ordinals in no Primary component.
     #[must_use]
     pub fn outside(&self, seen: &Snapshot) -> BTreeSet<Ordinal> {
-        let inside: BTreeSet<Ordinal> = self.primaries().flat_map(|component| &component.ordinals).copied().collect();
-        seen.members.keys().filter(|ordinal| !inside.contains(ordinal)).copied().collect()
+        let inside: BTreeSet<Ordinal> = self
+            .primaries()
+            .flat_map(|component| &component.ordinals)
+            .copied()
+            .collect();
+        seen.members
+            .keys()
+            .filter(|ordinal| !inside.contains(ordinal))
+            .copied()
+            .collect()
     }
 
     /// Members that are receiving a state transfer: as they report, or because they are in a Primary view and their running server does not
     /// accept SQL yet. They already count for quorum.
     #[must_use]
     pub fn joiners(&self, seen: &Snapshot) -> BTreeSet<Ordinal> {
-        let listed = self.primaries().flat_map(|component| &component.others).filter_map(|other| match other.who {
-            OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
-            _ => None,
-        });
+        let listed = self
+            .primaries()
+            .flat_map(|component| &component.others)
+            .filter_map(|other| match other.who {
+                OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
+                _ => None,
+            });
         let waiting = listed.filter(|ordinal| seen.members.get(ordinal).is_some_and(is_starting));
         waiting
-            .chain(in_state(seen, |galera| matches!(galera.status.local_state, LocalState::Joining | LocalState::Joined)))
+            .chain(in_state(seen, |galera| {
+                matches!(
+                    galera.status.local_state,
+                    LocalState::Joining | LocalState::Joined
+                )
+            }))
             .collect()
     }
 }
@@ -150,11 +180,23 @@ impl Component {
     /// The votes of this view, if it is Primary and its servers report the weight.
     #[must_use]
     pub fn quorum(&self, seen: &Snapshot) -> Option<Quorum> {
-        let servers: Vec<(Ordinal, &Galera)> =
-            self.ordinals.iter().filter_map(|ordinal| Some((*ordinal, galera_of(seen, *ordinal)?))).collect();
-        let total = servers.iter().find_map(|(_, galera)| galera.status.cluster_weight).filter(|_| self.primary)?;
+        let servers: Vec<(Ordinal, &Galera)> = self
+            .ordinals
+            .iter()
+            .filter_map(|ordinal| Some((*ordinal, galera_of(seen, *ordinal)?)))
+            .collect();
+        let total = servers
+            .iter()
+            .find_map(|(_, galera)| galera.status.cluster_weight)
+            .filter(|_| self.primary)?;
         let weight = |galera: &Galera| galera.options.get("pc.weight")?.parse().ok();
-        Some(Quorum::new(total, servers.into_iter().filter_map(|(ordinal, galera)| Some((ordinal, weight(galera)?))).collect()))
+        Some(Quorum::new(
+            total,
+            servers
+                .into_iter()
+                .filter_map(|(ordinal, galera)| Some((ordinal, weight(galera)?)))
+                .collect(),
+        ))
     }
 }
 
@@ -162,14 +204,19 @@ impl Component {
 /// desynced with `wsrep_desync` are not among them.
 #[must_use]
 pub fn donors(seen: &Snapshot) -> BTreeSet<Ordinal> {
-    in_state(seen, |galera| galera.status.local_state == LocalState::DonorDesynced && !galera.desync).collect()
+    in_state(seen, |galera| {
+        galera.status.local_state == LocalState::DonorDesynced && !galera.desync
+    })
+    .collect()
 }
 
 /// Whether a server that starts from `joiner` can get an IST from `donor`: same state UUID, not ahead, and the next write set
 /// still in the donor's cache. `None`: the donor does not report that.
 #[must_use]
 pub fn ist_possible(joiner: &Position, donor: &WsrepStatus) -> Option<bool> {
-    let Some((history, seqno)) = joiner.known() else { return Some(false) };
+    let Some((history, seqno)) = joiner.known() else {
+        return Some(false);
+    };
     if history != donor.local_state_uuid {
         return Some(false);
     }
@@ -181,10 +228,17 @@ pub fn ist_possible(joiner: &Position, donor: &WsrepStatus) -> Option<bool> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum ReportedView {
     /// The members table of a Primary server: exact.
-    Primary { state_uuid: Uuid, members: BTreeSet<Uuid> },
+    Primary {
+        state_uuid: Uuid,
+        members: BTreeSet<Uuid>,
+    },
     /// The live list of client addresses. All there is when the table is older than the view, which it is in every
     /// non-Primary server, or could not be read.
-    Addresses { primary: bool, state_uuid: Uuid, addresses: Vec<String> },
+    Addresses {
+        primary: bool,
+        state_uuid: Uuid,
+        addresses: Vec<String>,
+    },
 }
 
 impl ReportedView {
@@ -194,33 +248,69 @@ impl ReportedView {
         let state_uuid = status.cluster_state_uuid;
         let members: BTreeSet<Uuid> = galera.view.iter().map(|member| member.uuid).collect();
         if primary && status.gcomm_uuid.is_some_and(|me| members.contains(&me)) {
-            Self::Primary { state_uuid, members }
+            Self::Primary {
+                state_uuid,
+                members,
+            }
         } else {
             let mut addresses = status.incoming_addresses.clone();
             addresses.sort();
-            Self::Addresses { primary, state_uuid, addresses }
+            Self::Addresses {
+                primary,
+                state_uuid,
+                addresses,
+            }
         }
     }
 
     fn components(self, seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>) -> Vec<Component> {
         match self {
-            Self::Primary { state_uuid, members } => {
+            Self::Primary {
+                state_uuid,
+                members,
+            } => {
                 let others = others(seen, servers, |row| members.contains(&row.uuid));
                 let ordinals = servers.keys().copied().collect();
-                vec![Component { primary: true, state_uuid, members, ordinals, others }]
+                vec![Component {
+                    primary: true,
+                    state_uuid,
+                    members,
+                    ordinals,
+                    others,
+                }]
             }
-            Self::Addresses { primary, state_uuid, addresses } => {
+            Self::Addresses {
+                primary,
+                state_uuid,
+                addresses,
+            } => {
                 // Addresses need not be unique (`AUTO`): more servers than addresses are not one group.
                 let groups: Vec<BTreeMap<Ordinal, &Galera>> = if servers.len() > addresses.len() {
-                    servers.iter().map(|(ordinal, galera)| BTreeMap::from([(*ordinal, *galera)])).collect()
+                    servers
+                        .iter()
+                        .map(|(ordinal, galera)| BTreeMap::from([(*ordinal, *galera)]))
+                        .collect()
                 } else {
                     vec![servers.clone()]
                 };
                 let component = |servers: BTreeMap<Ordinal, &Galera>| {
-                    let others = others(seen, &servers, |row| !row.address.is_empty() && addresses.contains(&row.address));
-                    let mut members: BTreeSet<Uuid> = others.iter().map(|other| other.uuid).collect();
-                    members.extend(servers.values().filter_map(|galera| galera.status.gcomm_uuid));
-                    Component { primary, state_uuid, members, ordinals: servers.into_keys().collect(), others }
+                    let others = others(seen, &servers, |row| {
+                        !row.address.is_empty() && addresses.contains(&row.address)
+                    });
+                    let mut members: BTreeSet<Uuid> =
+                        others.iter().map(|other| other.uuid).collect();
+                    members.extend(
+                        servers
+                            .values()
+                            .filter_map(|galera| galera.status.gcomm_uuid),
+                    );
+                    Component {
+                        primary,
+                        state_uuid,
+                        members,
+                        ordinals: servers.into_keys().collect(),
+                        others,
+                    }
                 };
                 groups.into_iter().map(component).collect()
             }
@@ -229,23 +319,45 @@ impl ReportedView {
 }
 
 /// The rows of the first server's table that `belong` to the view and are none of its `servers`.
-fn others(seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>, belongs: impl Fn(&ViewMember) -> bool) -> Vec<Other> {
-    let own: BTreeSet<Uuid> = servers.values().filter_map(|galera| galera.status.gcomm_uuid).collect();
-    let rows = servers.values().next().into_iter().flat_map(|galera| &galera.view);
+fn others(
+    seen: &Snapshot,
+    servers: &BTreeMap<Ordinal, &Galera>,
+    belongs: impl Fn(&ViewMember) -> bool,
+) -> Vec<Other> {
+    let own: BTreeSet<Uuid> = servers
+        .values()
+        .filter_map(|galera| galera.status.gcomm_uuid)
+        .collect();
+    let rows = servers
+        .values()
+        .next()
+        .into_iter()
+        .flat_map(|galera| &galera.view);
     let mut others: Vec<Other> = rows
         .filter(|row| belongs(row) && !own.contains(&row.uuid))
-        .map(|row| Other { uuid: row.uuid, name: row.name.clone(), address: row.address.clone(), who: who(seen, servers, row) })
+        .map(|row| Other {
+            uuid: row.uuid,
+            name: row.name.clone(),
+            address: row.address.clone(),
+            who: who(seen, servers, row),
+        })
         .collect();
     others.sort_by(|one, other| (&one.name, one.uuid).cmp(&(&other.name, other.uuid)));
     others
 }
 
 fn who(seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>, row: &ViewMember) -> OtherMemberKind {
-    let host = row.address.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
+    let host = row
+        .address
+        .rsplit_once(':')
+        .map_or("", |(host, _)| host)
+        .trim_matches(['[', ']']);
     let named = seen.ordinal_at(&row.name).or_else(|| seen.ordinal_at(host));
     match named.map(|ordinal| (ordinal, &seen.members[&ordinal])) {
         // A restarted server is in the new view under a new id, and for some seconds in the old one under the old id.
-        Some((ordinal, member)) if servers.contains_key(&ordinal) || member.server.known().is_ok() => {
+        Some((ordinal, member))
+            if servers.contains_key(&ordinal) || member.server.known().is_ok() =>
+        {
             OtherMemberKind::Elsewhere(ordinal)
         }
         Some((ordinal, _)) => OtherMemberKind::Unresponsive(ordinal),
@@ -256,7 +368,13 @@ fn who(seen: &Snapshot, servers: &BTreeMap<Ordinal, &Galera>, row: &ViewMember) 
 
 fn place(member: &Member) -> Result<&Galera, Apart> {
     match (&member.server, &member.pod) {
-        (Fact::Known(Server { galera: Some(galera), .. }), _) => match galera.status.cluster_status {
+        (
+            Fact::Known(Server {
+                galera: Some(galera),
+                ..
+            }),
+            _,
+        ) => match galera.status.cluster_status {
             ClusterStatus::Primary | ClusterStatus::NonPrimary => Ok(galera),
             ClusterStatus::Disconnected | ClusterStatus::Other(_) => Err(Apart::Disconnected),
         },
@@ -268,16 +386,35 @@ fn place(member: &Member) -> Result<&Galera, Apart> {
 
 /// A server process that does not take connections yet.
 fn is_starting(member: &Member) -> bool {
-    let closed = matches!(&member.server, Fact::Unknown(Why::NoSql { obstacle: Obstacle::NoSocket | Obstacle::Starting, .. }));
-    closed && member.files.known().is_ok_and(|disk| disk.process != ServerProcess::None)
+    let closed = matches!(
+        &member.server,
+        Fact::Unknown(Why::NoSql {
+            obstacle: Obstacle::NoSocket | Obstacle::Starting,
+            ..
+        })
+    );
+    closed
+        && member
+            .files
+            .known()
+            .is_ok_and(|disk| disk.process != ServerProcess::None)
 }
 
 fn galera_of(seen: &Snapshot, ordinal: Ordinal) -> Option<&Galera> {
-    seen.members.get(&ordinal)?.server.known().ok()?.galera.as_ref()
+    seen.members
+        .get(&ordinal)?
+        .server
+        .known()
+        .ok()?
+        .galera
+        .as_ref()
 }
 
 fn in_state(seen: &Snapshot, is: impl Fn(&Galera) -> bool) -> impl Iterator<Item = Ordinal> {
-    seen.members.keys().copied().filter(move |ordinal| galera_of(seen, *ordinal).is_some_and(&is))
+    seen.members
+        .keys()
+        .copied()
+        .filter(move |ordinal| galera_of(seen, *ordinal).is_some_and(&is))
 }
 
 #[cfg(test)]

@@ -24,7 +24,12 @@ impl Grastate {
     /// bootstrapped.
     #[must_use]
     pub fn distrusted() -> Self {
-        Self { version: Some("2.1".to_owned()), uuid: Uuid::nil(), seqno: None, safe_to_bootstrap: Some(false) }
+        Self {
+            version: Some("2.1".to_owned()),
+            uuid: Uuid::nil(),
+            seqno: None,
+            safe_to_bootstrap: Some(false),
+        }
     }
 
     /// Reads the file as Galera does: one `key: value` a line, the last of a repeated key counts. Comments, unknown keys,
@@ -34,8 +39,14 @@ impl Grastate {
     /// What is missing or unreadable, as one sentence.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (mut version, mut uuid, mut seqno, mut safe_to_bootstrap) = (None, None, None, None);
-        for line in text.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
-            let Some((key, value)) = line.split_once(':') else { continue };
+        for line in text
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.starts_with('#'))
+        {
+            let Some((key, value)) = line.split_once(':') else {
+                continue;
+            };
             let value = value.trim();
             match key.trim_end() {
                 "version" => version = Some(value.to_owned()),
@@ -88,7 +99,12 @@ mod tests {
     use crate::model::testing::fixture;
 
     fn grastate(uuid: Uuid, seqno: Option<u64>, safe: bool) -> Grastate {
-        Grastate { version: Some("2.1".to_owned()), uuid, seqno, safe_to_bootstrap: Some(safe) }
+        Grastate {
+            version: Some("2.1".to_owned()),
+            uuid,
+            seqno,
+            safe_to_bootstrap: Some(safe),
+        }
     }
 
     #[test]
@@ -96,14 +112,38 @@ mod tests {
         let stopped = uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
         let history = uuid!("650ade90-e4f7-11f1-9ccc-d3c02d18f50e");
         for (text, expected) in [
-            (fixture!("galera-10.11/running-grastate.dat"), grastate(stopped, None, false)),
-            (fixture!("galera-10.11/e1-clean-stop-order-3-2-1-n1-grastate.dat"), grastate(stopped, Some(58), true)),
-            (fixture!("galera-10.11/e1-clean-stop-order-3-2-1-n3-grastate.dat"), grastate(stopped, Some(56), false)),
-            (fixture!("galera-10.11/e4-after-kill9-grastate.dat"), grastate(stopped, None, false)),
-            (fixture!("galera-10.11/e4-kill9-all-under-load-n1-grastate.dat"), grastate(stopped, None, false)),
-            (fixture!("galera-10.11/paused-by-FTWRL-grastate.dat"), grastate(history, Some(9), false)),
-            (fixture!("galera-10.11/inconsistency-voted-out-n3-grastate.dat"), grastate(Uuid::nil(), None, false)),
-            (fixture!("galera-10.11/e4-pc-recovery-zero-uuid-n1-grastate.dat"), grastate(Uuid::nil(), None, false)),
+            (
+                fixture!("galera-10.11/running-grastate.dat"),
+                grastate(stopped, None, false),
+            ),
+            (
+                fixture!("galera-10.11/e1-clean-stop-order-3-2-1-n1-grastate.dat"),
+                grastate(stopped, Some(58), true),
+            ),
+            (
+                fixture!("galera-10.11/e1-clean-stop-order-3-2-1-n3-grastate.dat"),
+                grastate(stopped, Some(56), false),
+            ),
+            (
+                fixture!("galera-10.11/e4-after-kill9-grastate.dat"),
+                grastate(stopped, None, false),
+            ),
+            (
+                fixture!("galera-10.11/e4-kill9-all-under-load-n1-grastate.dat"),
+                grastate(stopped, None, false),
+            ),
+            (
+                fixture!("galera-10.11/paused-by-FTWRL-grastate.dat"),
+                grastate(history, Some(9), false),
+            ),
+            (
+                fixture!("galera-10.11/inconsistency-voted-out-n3-grastate.dat"),
+                grastate(Uuid::nil(), None, false),
+            ),
+            (
+                fixture!("galera-10.11/e4-pc-recovery-zero-uuid-n1-grastate.dat"),
+                grastate(Uuid::nil(), None, false),
+            ),
         ] {
             assert_eq!(Grastate::parse(text), Ok(expected), "{text}");
         }
@@ -116,7 +156,10 @@ mod tests {
             fixture!("galera-10.11/inconsistency-voted-out-n3-grastate.dat"),
             fixture!("galera-11.8/kill9-all-n1-grastate.dat"),
         ] {
-            assert_eq!(Grastate::parse(text).unwrap().to_string(), text.trim_end_matches(' '));
+            assert_eq!(
+                Grastate::parse(text).unwrap().to_string(),
+                text.trim_end_matches(' ')
+            );
         }
     }
 
@@ -125,10 +168,24 @@ mod tests {
         let uuid = uuid!("05f061bd-02a3-11ee-857c-aa370ff6666b");
         let operator = "version: 2.1\nuuid: 05f061bd-02a3-11ee-857c-aa370ff6666b\nseqno: 1\nsafe_to_bootstrap: 1";
         assert_eq!(Grastate::parse(operator), Ok(grastate(uuid, Some(1), true)));
-        assert_eq!(Grastate::parse(&operator.replace('\n', "\r\n")), Ok(grastate(uuid, Some(1), true)));
-        assert_eq!(Grastate::parse(&format!("{operator}\ncert_index:\nfuture: 7\n")), Ok(grastate(uuid, Some(1), true)));
+        assert_eq!(
+            Grastate::parse(&operator.replace('\n', "\r\n")),
+            Ok(grastate(uuid, Some(1), true))
+        );
+        assert_eq!(
+            Grastate::parse(&format!("{operator}\ncert_index:\nfuture: 7\n")),
+            Ok(grastate(uuid, Some(1), true))
+        );
         let old = "uuid: 05f061bd-02a3-11ee-857c-aa370ff6666b\nseqno: -1\n";
-        assert_eq!(Grastate::parse(old), Ok(Grastate { version: None, uuid, seqno: None, safe_to_bootstrap: None }));
+        assert_eq!(
+            Grastate::parse(old),
+            Ok(Grastate {
+                version: None,
+                uuid,
+                seqno: None,
+                safe_to_bootstrap: None
+            })
+        );
     }
 
     #[test]
@@ -140,7 +197,10 @@ mod tests {
             (uuid, "it has no `seqno:` line"),
             ("uuid: 05f0\nseqno: 1\n", "`05f0` is no UUID"),
             (&format!("{uuid}seqno: -2\n"), "`-2` is no seqno"),
-            (&format!("{uuid}seqno: 1\nsafe_to_bootstrap: yes\n"), "safe_to_bootstrap is `yes`, not 0 or 1"),
+            (
+                &format!("{uuid}seqno: 1\nsafe_to_bootstrap: yes\n"),
+                "safe_to_bootstrap is `yes`, not 0 or 1",
+            ),
         ] {
             assert_eq!(Grastate::parse(text), Err(problem.to_owned()), "{text:?}");
         }

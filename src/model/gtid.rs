@@ -61,7 +61,9 @@ impl GtidList {
     pub fn compare(&self, other: &Self) -> GtidOrder {
         let (mut behind, mut ahead) = (false, false);
         for (domain, mine) in &self.0 {
-            let Some(theirs) = other.0.get(domain) else { continue };
+            let Some(theirs) = other.0.get(domain) else {
+                continue;
+            };
             if mine.sequence == theirs.sequence && mine.server != theirs.server {
                 return GtidOrder::Diverged;
             }
@@ -83,16 +85,19 @@ impl GtidList {
     /// `other` is covered by everything and so proves nothing.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
-        other
-            .0
-            .values()
-            .all(|theirs| self.0.get(&theirs.domain).is_some_and(|mine| mine.sequence > theirs.sequence || mine == theirs))
+        other.0.values().all(|theirs| {
+            self.0
+                .get(&theirs.domain)
+                .is_some_and(|mine| mine.sequence > theirs.sequence || mine == theirs)
+        })
     }
 
     /// Whether `other` ends in the same transaction in every domain of this one.
     #[must_use]
     pub fn is_where(&self, other: &Self) -> bool {
-        self.0.iter().all(|(domain, last)| other.0.get(domain) == Some(last))
+        self.0
+            .iter()
+            .all(|(domain, last)| other.0.get(domain) == Some(last))
     }
 
     /// In each domain the further one of two positions of one server.
@@ -118,7 +123,10 @@ impl GtidState {
     /// The last sequence of `server` in `domain`; 0 when it wrote nothing that is known here.
     #[must_use]
     pub fn sequence(&self, domain: u32, server: u32) -> u64 {
-        self.0.iter().find(|gtid| (gtid.domain, gtid.server) == (domain, server)).map_or(0, |gtid| gtid.sequence)
+        self.0
+            .iter()
+            .find(|gtid| (gtid.domain, gtid.server) == (domain, server))
+            .map_or(0, |gtid| gtid.sequence)
     }
 
     /// The errant transactions of this server against a source: for some (domain, server) this has a higher sequence. Holds
@@ -146,7 +154,12 @@ impl GtidState {
         let beyond = |gtid: &Gtid| {
             let known = known(gtid);
             let (domain, server, to) = (gtid.domain, gtid.server, gtid.sequence);
-            (to > known).then_some(Errant { domain, server, from: known + 1, to })
+            (to > known).then_some(Errant {
+                domain,
+                server,
+                from: known + 1,
+                to,
+            })
         };
         self.0.iter().filter_map(beyond).collect()
     }
@@ -162,7 +175,12 @@ impl fmt::Display for Gtid {
 /// is unknown, since all servers of a domain share its numbers.
 impl fmt::Display for Errant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { domain, server, from, to } = self;
+        let Self {
+            domain,
+            server,
+            from,
+            to,
+        } = self;
         match from {
             1 if *to > 1 => write!(f, "≤{domain}-{server}-{to}"),
             _ if to > from => write!(f, "{domain}-{server}-{from}..{to}"),
@@ -183,7 +201,10 @@ impl fmt::Display for GtidState {
     }
 }
 
-fn write_list<'a>(f: &mut fmt::Formatter<'_>, gtids: impl IntoIterator<Item = &'a Gtid>) -> fmt::Result {
+fn write_list<'a>(
+    f: &mut fmt::Formatter<'_>,
+    gtids: impl IntoIterator<Item = &'a Gtid>,
+) -> fmt::Result {
     for (index, gtid) in gtids.into_iter().enumerate() {
         if index > 0 {
             f.write_str(",")?;
@@ -197,17 +218,24 @@ impl FromStr for Gtid {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        parse_gtid(text.trim()).ok_or_else(|| format!("`{text}` is no GTID (DOMAIN-SERVER-SEQUENCE)"))
+        parse_gtid(text.trim())
+            .ok_or_else(|| format!("`{text}` is no GTID (DOMAIN-SERVER-SEQUENCE)"))
     }
 }
 
 fn parse_gtid(text: &str) -> Option<Gtid> {
-    let mut parts = text.split('-').map(|part| if part.starts_with('+') { "" } else { part });
+    let mut parts = text
+        .split('-')
+        .map(|part| if part.starts_with('+') { "" } else { part });
     let (domain, server, sequence) = (parts.next()?, parts.next()?, parts.next()?);
     if parts.next().is_some() {
         return None;
     }
-    Some(Gtid { domain: domain.parse().ok()?, server: server.parse().ok()?, sequence: sequence.parse().ok()? })
+    Some(Gtid {
+        domain: domain.parse().ok()?,
+        server: server.parse().ok()?,
+        sequence: sequence.parse().ok()?,
+    })
 }
 
 impl FromStr for GtidList {
@@ -217,7 +245,10 @@ impl FromStr for GtidList {
         let mut list = BTreeMap::new();
         for gtid in parse_list(text)? {
             if let Some(other) = list.insert(gtid.domain, gtid) {
-                return Err(format!("the position `{text}` names domain {} twice", other.domain));
+                return Err(format!(
+                    "the position `{text}` names domain {} twice",
+                    other.domain
+                ));
             }
         }
         Ok(Self(list))
@@ -230,15 +261,25 @@ impl FromStr for GtidState {
     fn from_str(text: &str) -> Result<Self, String> {
         let state = parse_list(text)?;
         let mut seen = BTreeSet::new();
-        match state.iter().find(|gtid| !seen.insert((gtid.domain, gtid.server))) {
-            Some(gtid) => Err(format!("the state `{text}` names server {} of domain {} twice", gtid.server, gtid.domain)),
+        match state
+            .iter()
+            .find(|gtid| !seen.insert((gtid.domain, gtid.server)))
+        {
+            Some(gtid) => Err(format!(
+                "the state `{text}` names server {} of domain {} twice",
+                gtid.server, gtid.domain
+            )),
             None => Ok(Self(state)),
         }
     }
 }
 
 fn parse_list(text: &str) -> Result<Vec<Gtid>, String> {
-    if text.trim().is_empty() { Ok(Vec::new()) } else { text.split(',').map(str::parse).collect() }
+    if text.trim().is_empty() {
+        Ok(Vec::new())
+    } else {
+        text.split(',').map(str::parse).collect()
+    }
 }
 
 /// Kept as the text the server prints.

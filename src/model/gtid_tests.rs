@@ -18,16 +18,43 @@ fn lists_are_read_in_every_form_servers_print() {
         ("0-11-4", "0-11-4"),
         ("0-11-5,5-11-1", "0-11-5,5-11-1"),
         (" 5-11-1 ,\n0-11-5 ", "0-11-5,5-11-1"),
-        ("4294967295-4294967295-18446744073709551615", "4294967295-4294967295-18446744073709551615"),
+        (
+            "4294967295-4294967295-18446744073709551615",
+            "4294967295-4294967295-18446744073709551615",
+        ),
     ] {
         assert_eq!(list(text).to_string(), printed, "{text:?}");
     }
-    assert_eq!(state("0-12-3511,0-11-3514").to_string(), "0-12-3511,0-11-3514");
-    for text in ["0", "0-1", "0-1-2-3", "0-1-", "a-1-2", "-1-1-2", "0-1-+2", "0-1-2,", "4294967296-1-1", "0-1-2 0-1-3"] {
+    assert_eq!(
+        state("0-12-3511,0-11-3514").to_string(),
+        "0-12-3511,0-11-3514"
+    );
+    for text in [
+        "0",
+        "0-1",
+        "0-1-2-3",
+        "0-1-",
+        "a-1-2",
+        "-1-1-2",
+        "0-1-+2",
+        "0-1-2,",
+        "4294967296-1-1",
+        "0-1-2 0-1-3",
+    ] {
         assert!(text.parse::<GtidList>().is_err(), "{text:?}");
     }
-    assert!("0-1-2,0-3-4".parse::<GtidList>().unwrap_err().contains("domain 0 twice"));
-    assert!("0-1-2,0-1-4".parse::<GtidState>().unwrap_err().contains("server 1 of domain 0 twice"));
+    assert!(
+        "0-1-2,0-3-4"
+            .parse::<GtidList>()
+            .unwrap_err()
+            .contains("domain 0 twice")
+    );
+    assert!(
+        "0-1-2,0-1-4"
+            .parse::<GtidState>()
+            .unwrap_err()
+            .contains("server 1 of domain 0 twice")
+    );
 }
 
 #[test]
@@ -46,7 +73,11 @@ fn positions_compare_domain_by_domain() {
         ("1-11-4", "0-11-4", Incomparable),
         ("0-11-4,5-11-1", "0-11-3,5-11-2", Incomparable),
     ] {
-        assert_eq!(list(mine).compare(&list(theirs)), expected, "{mine} against {theirs}");
+        assert_eq!(
+            list(mine).compare(&list(theirs)),
+            expected,
+            "{mine} against {theirs}"
+        );
     }
 }
 
@@ -62,20 +93,34 @@ fn a_position_covers_what_it_has_reached_in_every_domain_asked_for() {
         ("", "0-11-4", false),
         ("", "", true),
     ] {
-        assert_eq!(list(mine).covers(&list(theirs)), expected, "{mine} against {theirs}");
+        assert_eq!(
+            list(mine).covers(&list(theirs)),
+            expected,
+            "{mine} against {theirs}"
+        );
     }
 }
 
 #[test]
 fn errant_transactions_are_those_the_source_has_not_from_that_server() {
     let errant = |mine: &str, source: &str| -> Vec<String> {
-        state(mine).errant_against(&state(source)).iter().map(ToString::to_string).collect()
+        state(mine)
+            .errant_against(&state(source))
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     };
     // An old primary that committed twice after its last replicated transaction.
-    assert_eq!(errant("0-12-3513", "0-12-3511,0-11-3514"), ["0-12-3512..3513"]);
+    assert_eq!(
+        errant("0-12-3513", "0-12-3511,0-11-3514"),
+        ["0-12-3512..3513"]
+    );
     // A local write on a replica, next to the primary's own of the same number.
     assert_eq!(errant("0-12-3518,0-13-3519", "0-12-3519"), ["≤0-13-3519"]);
-    assert_eq!(errant("0-12-3511,0-11-3514", "0-12-3511,0-11-3514"), [""; 0]);
+    assert_eq!(
+        errant("0-12-3511,0-11-3514", "0-12-3511,0-11-3514"),
+        [""; 0]
+    );
     assert_eq!(errant("0-12-3511", "0-12-3511,0-11-3514"), [""; 0]);
     assert_eq!(errant("", "0-12-3511"), [""; 0]);
     assert_eq!(errant("0-12-1,5-12-1", "0-12-1"), ["5-12-1"]);
@@ -84,7 +129,11 @@ fn errant_transactions_are_those_the_source_has_not_from_that_server() {
 #[test]
 fn without_a_usable_binlog_the_source_is_judged_by_its_position() {
     let errant = |mine: &str, position: &str| -> Vec<String> {
-        state(mine).errant_after(&list(position)).iter().map(ToString::to_string).collect()
+        state(mine)
+            .errant_after(&list(position))
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     };
     assert_eq!(errant("0-12-3513", "0-12-3511"), ["0-12-3512..3513"]);
     assert_eq!(errant("0-11-200,0-12-3511", "0-12-3511"), [""; 0]);
@@ -95,11 +144,18 @@ fn without_a_usable_binlog_the_source_is_judged_by_its_position() {
 
 #[test]
 fn two_positions_of_one_server_make_the_further_one() {
-    assert_eq!(list("0-11-5,5-11-1").furthest(&list("0-12-6,7-1-1")), list("0-12-6,5-11-1,7-1-1"));
+    assert_eq!(
+        list("0-11-5,5-11-1").furthest(&list("0-12-6,7-1-1")),
+        list("0-12-6,5-11-1,7-1-1")
+    );
 }
 
 fn gtid() -> impl Strategy<Value = Gtid> {
-    (0..3u32, 1..4u32, 1..5u64).prop_map(|(domain, server, sequence)| Gtid { domain, server, sequence })
+    (0..3u32, 1..4u32, 1..5u64).prop_map(|(domain, server, sequence)| Gtid {
+        domain,
+        server,
+        sequence,
+    })
 }
 
 fn gtid_list() -> impl Strategy<Value = GtidList> {
@@ -109,7 +165,16 @@ fn gtid_list() -> impl Strategy<Value = GtidList> {
 
 fn gtid_state() -> impl Strategy<Value = GtidState> {
     proptest::collection::btree_map((0..3u32, 1..4u32), 1..6u64, 0..6).prop_map(|state| {
-        GtidState(state.into_iter().map(|((domain, server), sequence)| Gtid { domain, server, sequence }).collect())
+        GtidState(
+            state
+                .into_iter()
+                .map(|((domain, server), sequence)| Gtid {
+                    domain,
+                    server,
+                    sequence,
+                })
+                .collect(),
+        )
     })
 }
 

@@ -29,27 +29,46 @@ impl Gvwstate {
     /// # Errors
     /// What is missing or unreadable, as one sentence.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let (mut my_uuid, mut view, mut bootstrap, mut members) = (None, None, None, BTreeMap::new());
+        let (mut my_uuid, mut view, mut bootstrap, mut members) =
+            (None, None, None, BTreeMap::new());
         for line in text.lines() {
-            let Some((key, value)) = line.split_once(':') else { continue };
+            let Some((key, value)) = line.split_once(':') else {
+                continue;
+            };
             let mut words = value.split_whitespace();
-            let mut word = || words.next().ok_or_else(|| format!("the line `{}` ends too early", line.trim()));
+            let mut word = || {
+                words
+                    .next()
+                    .ok_or_else(|| format!("the line `{}` ends too early", line.trim()))
+            };
             match key.trim() {
                 "my_uuid" => my_uuid = Some(parse_uuid(word()?)?),
                 "view_id" => {
                     let kind = word()?;
                     if kind != PRIMARY_VIEW {
-                        return Err(format!("the view is of type {kind}, not {PRIMARY_VIEW} (Primary)"));
+                        return Err(format!(
+                            "the view is of type {kind}, not {PRIMARY_VIEW} (Primary)"
+                        ));
                     }
                     let uuid = parse_uuid(word()?)?;
                     let number = word()?;
-                    view = Some((uuid, number.parse().map_err(|_| format!("`{number}` is no view number"))?));
+                    view = Some((
+                        uuid,
+                        number
+                            .parse()
+                            .map_err(|_| format!("`{number}` is no view number"))?,
+                    ));
                 }
                 "bootstrap" => bootstrap = Some(word()? != "0"),
                 "member" => {
                     let uuid = parse_uuid(word()?)?;
                     let segment = word()?;
-                    members.insert(uuid, segment.parse().map_err(|_| format!("`{segment}` is no segment"))?);
+                    members.insert(
+                        uuid,
+                        segment
+                            .parse()
+                            .map_err(|_| format!("`{segment}` is no segment"))?,
+                    );
                 }
                 _ => {}
             }
@@ -81,7 +100,11 @@ pub fn same_server(a: Uuid, b: Uuid) -> bool {
 impl fmt::Display for Gvwstate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "my_uuid: {}\n#vwbeg", self.my_uuid)?;
-        writeln!(f, "view_id: {PRIMARY_VIEW} {} {}", self.view_uuid, self.view_number)?;
+        writeln!(
+            f,
+            "view_id: {PRIMARY_VIEW} {} {}",
+            self.view_uuid, self.view_number
+        )?;
         writeln!(f, "bootstrap: {}", u8::from(self.bootstrap))?;
         for (uuid, segment) in &self.members {
             writeln!(f, "member: {uuid} {segment}")?;
@@ -102,7 +125,10 @@ mod tests {
     fn a_running_member_lists_its_view() {
         let view = Gvwstate::parse(fixture!("galera-10.11/running-3of3-gvwstate.dat")).unwrap();
         assert_eq!(view.my_uuid, uuid!("2ec756a1-e4f6-11f1-b132-2eafade3384b"));
-        assert_eq!((view.view_uuid, view.view_number, view.bootstrap), (view.my_uuid, 3, false));
+        assert_eq!(
+            (view.view_uuid, view.view_number, view.bootstrap),
+            (view.my_uuid, 3, false)
+        );
         let members: Vec<Uuid> = view.members.into_keys().collect();
         assert_eq!(
             members,
@@ -129,7 +155,10 @@ mod tests {
 
     #[test]
     fn a_view_made_by_automatic_recovery_is_marked() {
-        let view = Gvwstate::parse(fixture!("galera-10.11/e4-pc-recovery-zero-uuid-n1-gvwstate.dat")).unwrap();
+        let view = Gvwstate::parse(fixture!(
+            "galera-10.11/e4-pc-recovery-zero-uuid-n1-gvwstate.dat"
+        ))
+        .unwrap();
         assert!(view.bootstrap);
         assert_eq!(view.view_number, 13);
     }
@@ -139,10 +168,22 @@ mod tests {
         let uuid = "2ec756a1-e4f6-11f1-b132-2eafade3384b";
         for (text, problem) in [
             (String::new(), "it has no `view_id:` line"),
-            (format!("view_id: 3 {uuid} 3\n"), "it has no `my_uuid:` line"),
-            (format!("my_uuid: {uuid}\nview_id: 3 {uuid} 3\n"), "it has no `bootstrap:` line"),
-            (format!("view_id: 2 {uuid} 3\n"), "the view is of type 2, not 3 (Primary)"),
-            (format!("view_id: 3 {uuid}\n"), &format!("the line `view_id: 3 {uuid}` ends too early")),
+            (
+                format!("view_id: 3 {uuid} 3\n"),
+                "it has no `my_uuid:` line",
+            ),
+            (
+                format!("my_uuid: {uuid}\nview_id: 3 {uuid} 3\n"),
+                "it has no `bootstrap:` line",
+            ),
+            (
+                format!("view_id: 2 {uuid} 3\n"),
+                "the view is of type 2, not 3 (Primary)",
+            ),
+            (
+                format!("view_id: 3 {uuid}\n"),
+                &format!("the line `view_id: 3 {uuid}` ends too early"),
+            ),
             ("my_uuid: 2ec756a1\n".to_owned(), "`2ec756a1` is no UUID"),
         ] {
             assert_eq!(Gvwstate::parse(&text), Err(problem.to_owned()), "{text:?}");
@@ -154,9 +195,18 @@ mod tests {
         let id = |text: &str| text.parse::<Uuid>().expect("a UUID");
         let before = id("b43f2610-e559-11f1-a17c-db0237403a8c");
         assert!(same_server(before, before));
-        assert!(same_server(before, id("b43f2610-e559-11f1-a17d-db0237403a8c")));
-        assert!(!same_server(before, id("b43f2611-e559-11f1-a17c-db0237403a8c")));
-        assert!(!same_server(before, id("b43f2610-e559-11f1-a17c-db0237403a8d")));
+        assert!(same_server(
+            before,
+            id("b43f2610-e559-11f1-a17d-db0237403a8c")
+        ));
+        assert!(!same_server(
+            before,
+            id("b43f2611-e559-11f1-a17c-db0237403a8c")
+        ));
+        assert!(!same_server(
+            before,
+            id("b43f2610-e559-11f1-a17c-db0237403a8d")
+        ));
     }
 
     proptest! {

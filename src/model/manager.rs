@@ -47,26 +47,49 @@ impl Manager {
     /// none). `found` was looked for in the group that [`Self::group_to_ask`] names.
     #[must_use]
     pub fn of(set: &StatefulSet, found: Fact<Option<OperatorView>>) -> Self {
-        let owner = set.owner.as_ref().and_then(|owner| owner.operator().map(|group| (group, &owner.name, &owner.uid)));
+        let owner = set.owner.as_ref().and_then(|owner| {
+            owner
+                .operator()
+                .map(|group| (group, &owner.name, &owner.uid))
+        });
         let (group, name, owns, view) = match (owner, found) {
-            (Some((group, name, uid)), Fact::Known(Some(view))) => (group, name.clone(), *uid == view.uid, Fact::Known(view)),
+            (Some((group, name, uid)), Fact::Known(Some(view))) => {
+                (group, name.clone(), *uid == view.uid, Fact::Known(view))
+            }
             (Some((group, name, _)), Fact::Known(None)) => {
-                let why = format!("there is no MariaDB {name} in {}, although it owns the StatefulSet", group.name());
+                let why = format!(
+                    "there is no MariaDB {name} in {}, although it owns the StatefulSet",
+                    group.name()
+                );
                 (group, name.clone(), true, Fact::Unknown(Why::Failed(why)))
             }
-            (Some((group, name, _)), Fact::Unknown(why)) => (group, name.clone(), true, Fact::Unknown(why)),
-            (None, Fact::Known(Some(view))) => (view.group, view.name.clone(), false, Fact::Known(view)),
+            (Some((group, name, _)), Fact::Unknown(why)) => {
+                (group, name.clone(), true, Fact::Unknown(why))
+            }
+            (None, Fact::Known(Some(view))) => {
+                (view.group, view.name.clone(), false, Fact::Known(view))
+            }
             // There is no sign of an operator, so nothing is missing.
             (None, Fact::Known(None) | Fact::Unknown(_)) => return Self::StatefulSet,
         };
         let (backups, deployments) = (Fact::Unknown(Why::NotAsked), Fact::Unknown(Why::NotAsked));
-        Self::Operator(Box::new(Operator { group, name, owns, view, backups, deployments }))
+        Self::Operator(Box::new(Operator {
+            group,
+            name,
+            owns,
+            view,
+            backups,
+            deployments,
+        }))
     }
 
     /// The group in which the `MariaDB` object is looked up: that of the owner, else the current one.
     #[must_use]
     pub fn group_to_ask(set: &StatefulSet) -> ApiGroup {
-        set.owner.as_ref().and_then(super::kubernetes::Owner::operator).unwrap_or(ApiGroup::MariaDb)
+        set.owner
+            .as_ref()
+            .and_then(super::kubernetes::Owner::operator)
+            .unwrap_or(ApiGroup::MariaDb)
     }
 
     #[must_use]
@@ -91,14 +114,26 @@ mod tests {
     use crate::model::testing::{operator_view, stateful_set};
 
     fn owned(api_version: &str, uid: &str) -> StatefulSet {
-        let owner = Owner { api_version: api_version.into(), kind: "MariaDB".into(), name: "db".into(), uid: uid.into() };
-        StatefulSet { owner: Some(owner), ..stateful_set(3) }
+        let owner = Owner {
+            api_version: api_version.into(),
+            kind: "MariaDB".into(),
+            name: "db".into(),
+            uid: uid.into(),
+        };
+        StatefulSet {
+            owner: Some(owner),
+            ..stateful_set(3)
+        }
     }
 
     #[test]
     fn a_set_without_an_owner_and_an_object_has_no_operator() {
         let forbidden = Why::Forbidden("get mariadbs.k8s.mariadb.com in namespace shop".into());
-        for found in [Fact::Known(None), Fact::Unknown(forbidden), Fact::Unknown(Why::NotAsked)] {
+        for found in [
+            Fact::Known(None),
+            Fact::Unknown(forbidden),
+            Fact::Unknown(Why::NotAsked),
+        ] {
             assert_eq!(Manager::of(&stateful_set(3), found), Manager::StatefulSet);
         }
     }
@@ -115,7 +150,10 @@ mod tests {
             let why = Why::Forbidden("get mariadbs".into());
             let manager = Manager::of(&set, Fact::Unknown(why.clone()));
             let operator = manager.operator().unwrap();
-            assert_eq!((operator.group, operator.owns, operator.view.known().err()), (group, true, Some(&why)));
+            assert_eq!(
+                (operator.group, operator.owns, operator.view.known().err()),
+                (group, true, Some(&why))
+            );
         }
         let chart = owned("helm.example/v1", "1");
         assert_eq!(Manager::of(&chart, Fact::Known(None)), Manager::StatefulSet);
@@ -126,7 +164,10 @@ mod tests {
         let view = operator_view();
         for (set, owns) in [
             (owned("k8s.mariadb.com/v1alpha1", &view.uid), true),
-            (owned("k8s.mariadb.com/v1alpha1", "of an older object"), false),
+            (
+                owned("k8s.mariadb.com/v1alpha1", "of an older object"),
+                false,
+            ),
             (stateful_set(3), false),
         ] {
             let manager = Manager::of(&set, Fact::Known(Some(view.clone())));

@@ -59,10 +59,21 @@ mod tests {
     #[test]
     fn a_pod_name_gives_its_ordinal_only_in_the_form_the_controller_writes() {
         assert_eq!(Ordinal::of_pod("db", "db-10"), Some(Ordinal(10)));
-        for other in ["db-01", "db-+1", "db-", "db", "db-1-bootstrap", "other-1", "dbx-1"] {
+        for other in [
+            "db-01",
+            "db-+1",
+            "db-",
+            "db",
+            "db-1-bootstrap",
+            "other-1",
+            "dbx-1",
+        ] {
             assert_eq!(Ordinal::of_pod("db", other), None, "{other}");
         }
         assert_eq!(Ordinal(3).pod("a-b"), "a-b-3");
-        assert_eq!((set_of_pod("a-b-3"), set_of_pod("a-b"), set_of_pod("3")), (Some("a-b"), None, None));
+        assert_eq!(
+            (set_of_pod("a-b-3"), set_of_pod("a-b"), set_of_pod("3")),
+            (Some("a-b"), None, None)
+        );
     }
 }

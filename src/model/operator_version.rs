@@ -36,7 +36,10 @@ pub fn of_all(deployments: &Fact<Vec<OperatorDeployment>>) -> Fact<OperatorVersi
     let mut versions: Vec<OperatorVersion> = Vec::new();
     for deployment in deployments {
         let Some(version) = deployment.version() else {
-            return failed(format!("the image of the operator's Deployment shows no version: {}", deployment.image));
+            return failed(format!(
+                "the image of the operator's Deployment shows no version: {}",
+                deployment.image
+            ));
         };
         versions.push(version);
     }
@@ -75,10 +78,19 @@ mod tests {
         assert_eq!(version(&[":v25.10.4"]), "25.10.4");
         assert_eq!(version(&[":25.10.4", ":v25.10.4@sha256:00ff"]), "25.10.4");
         assert_eq!(version(&[]), "no Deployment of mariadb-operator was found");
-        assert!(version(&[":26.10.1", ":25.10.4"]).contains("the versions 25.10.4, 26.10.1 run here"));
+        assert!(
+            version(&[":26.10.1", ":25.10.4"]).contains("the versions 25.10.4, 26.10.1 run here")
+        );
         for tag in ["", ":latest", "@sha256:00ff"] {
-            assert!(version(&[":25.10.4", tag]).ends_with(&format!("shows no version: r.example:5000/op{tag}")), "{tag}");
+            assert!(
+                version(&[":25.10.4", tag])
+                    .ends_with(&format!("shows no version: r.example:5000/op{tag}")),
+                "{tag}"
+            );
         }
-        assert_eq!(of_all(&Fact::Unknown(Why::NotAsked)), Fact::Unknown(Why::NotAsked));
+        assert_eq!(
+            of_all(&Fact::Unknown(Why::NotAsked)),
+            Fact::Unknown(Why::NotAsked)
+        );
     }
 }

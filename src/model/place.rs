@@ -51,7 +51,10 @@ impl Destination {
 
 /// Whether an object can have this name.
 fn is_name(name: &str) -> bool {
-    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte))
+    !name.is_empty()
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte))
 }
 
 /// `pvc/NAME` or `pvc/NAME/FILE`, in the namespace of the cluster.
@@ -70,29 +73,49 @@ impl Place {
             if bucket.is_empty() || key.ends_with(".json") {
                 return Err("write s3://BUCKET/KEY, with another extension than .json".to_owned());
             }
-            return Ok(Self::Bucket { bucket: bucket.to_owned(), key: key.to_owned() });
+            return Ok(Self::Bucket {
+                bucket: bucket.to_owned(),
+                key: key.to_owned(),
+            });
         }
-        if let Some(name) = text.to_str().and_then(|text| text.strip_prefix("volumesnapshot/")) {
+        if let Some(name) = text
+            .to_str()
+            .and_then(|text| text.strip_prefix("volumesnapshot/"))
+        {
             if !name.is_empty() && !is_name(name) {
                 return Err(format!("`{name}` is no name of a VolumeSnapshot"));
             }
             return Ok(Self::Snapshot(name.to_owned()));
         }
-        let Some(named) = text.to_str().and_then(|text| text.strip_prefix("pvc/")) else { return Ok(Self::Local(text.into())) };
-        let (claim, file) = named.split_once('/').map_or((named, None), |(claim, file)| (claim, Some(file)));
+        let Some(named) = text.to_str().and_then(|text| text.strip_prefix("pvc/")) else {
+            return Ok(Self::Local(text.into()));
+        };
+        let (claim, file) = named
+            .split_once('/')
+            .map_or((named, None), |(claim, file)| (claim, Some(file)));
         if !is_name(claim) {
-            return Err(format!("`{claim}` is no name of a PVC; a local file in a folder `pvc` is ./pvc/…"));
+            return Err(format!(
+                "`{claim}` is no name of a PVC; a local file in a folder `pvc` is ./pvc/…"
+            ));
         }
         let is_file = |file: &str| {
-            let is_own = [".json", ".part"].iter().any(|extension| file.ends_with(extension));
-            !file.is_empty() && !file.starts_with(['.', '-']) && !file.contains(['/', '\n', '\0']) && !is_own
+            let is_own = [".json", ".part"]
+                .iter()
+                .any(|extension| file.ends_with(extension));
+            !file.is_empty()
+                && !file.starts_with(['.', '-'])
+                && !file.contains(['/', '\n', '\0'])
+                && !is_own
         };
         if let Some(file) = file.filter(|file| !is_file(file)) {
             return Err(format!(
                 "`{file}` cannot be the name of a backup: write pvc/NAME/FILE, without folders and the extensions .json and .part"
             ));
         }
-        Ok(Self::Claim(OnClaim { claim: claim.to_owned(), file: file.map(str::to_owned) }))
+        Ok(Self::Claim(OnClaim {
+            claim: claim.to_owned(),
+            file: file.map(str::to_owned),
+        }))
     }
 }
 
@@ -110,7 +133,9 @@ impl fmt::Display for Place {
 impl fmt::Display for OnClaim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "pvc/{}", self.claim)?;
-        self.file.as_ref().map_or(Ok(()), |file| write!(f, "/{file}"))
+        self.file
+            .as_ref()
+            .map_or(Ok(()), |file| write!(f, "/{file}"))
     }
 }
 
@@ -121,21 +146,41 @@ mod tests {
     #[test]
     fn an_object_of_the_operator_is_no_path() {
         let parse = |text: &str| Destination::parse(text.into());
-        assert_eq!(parse("physicalbackup/nightly"), Ok(Destination::Object(BackupKind::Physical, "nightly".to_owned())));
-        assert_eq!(parse("./backup/db"), Ok(Destination::Place(Place::Local("./backup/db".into()))));
+        assert_eq!(
+            parse("physicalbackup/nightly"),
+            Ok(Destination::Object(
+                BackupKind::Physical,
+                "nightly".to_owned()
+            ))
+        );
+        assert_eq!(
+            parse("./backup/db"),
+            Ok(Destination::Place(Place::Local("./backup/db".into())))
+        );
         assert!(parse("backup/db.sql/x").is_err());
     }
 
     #[test]
     fn a_place_is_a_path_or_a_pvc() {
-        let parse = |text: &str| Place::parse(text.into()).map(|place| (matches!(place, Place::Claim(_)), place.to_string()));
+        let parse = |text: &str| {
+            Place::parse(text.into())
+                .map(|place| (matches!(place, Place::Claim(_)), place.to_string()))
+        };
         for text in ["db.sql", "./pvc/db.sql", "pvc", "/pvc/backups/x"] {
             assert_eq!(parse(text), Ok((false, text.to_owned())));
         }
         for text in ["pvc/backups", "pvc/backups/shop 1.sql"] {
             assert_eq!(parse(text), Ok((true, text.to_owned())));
         }
-        for text in ["pvc/", "pvc/Backups", "pvc/backups/", "pvc/backups/a/b", "pvc/backups/../x", "pvc/b/x.json", "pvc/b/-rf"] {
+        for text in [
+            "pvc/",
+            "pvc/Backups",
+            "pvc/backups/",
+            "pvc/backups/a/b",
+            "pvc/backups/../x",
+            "pvc/b/x.json",
+            "pvc/b/-rf",
+        ] {
             assert!(parse(text).is_err(), "{text}");
         }
     }

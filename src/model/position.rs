@@ -24,12 +24,18 @@ impl Position {
     /// # Errors
     /// Which part is unreadable, as one sentence.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let (uuid, rest) = text.split_once(':').ok_or_else(|| format!("`{text}` is no position (UUID:SEQNO)"))?;
+        let (uuid, rest) = text
+            .split_once(':')
+            .ok_or_else(|| format!("`{text}` is no position (UUID:SEQNO)"))?;
         let (seqno, gtid) = match rest.split_once(',') {
             Some((seqno, gtid)) => (seqno, Some(gtid.parse()?)),
             None => (rest, None),
         };
-        Ok(Self { uuid: parse_uuid(uuid)?, seqno: parse_seqno(seqno)?, gtid })
+        Ok(Self {
+            uuid: parse_uuid(uuid)?,
+            seqno: parse_seqno(seqno)?,
+            gtid,
+        })
     }
 
     /// Reads the error log of `mariadbd --wsrep-recover`: its last `Recovered position`. `None`: the server ran with Galera
@@ -51,7 +57,9 @@ impl Position {
     /// The state UUID and the seqno, if this is a position at all: nil UUID or seqno -1 is none.
     #[must_use]
     pub fn known(&self) -> Option<(Uuid, u64)> {
-        self.seqno.filter(|_| !self.uuid.is_nil()).map(|seqno| (self.uuid, seqno))
+        self.seqno
+            .filter(|_| !self.uuid.is_nil())
+            .map(|seqno| (self.uuid, seqno))
     }
 }
 
@@ -92,14 +100,22 @@ impl From<Position> for String {
 
 /// A UUID in the one form Galera writes: 36 characters, hyphenated.
 pub(super) fn parse_uuid(text: &str) -> Result<Uuid, String> {
-    if text.len() == 36 { Uuid::try_parse(text).ok() } else { None }.ok_or_else(|| format!("`{text}` is no UUID"))
+    if text.len() == 36 {
+        Uuid::try_parse(text).ok()
+    } else {
+        None
+    }
+    .ok_or_else(|| format!("`{text}` is no UUID"))
 }
 
 /// A seqno; -1 is none. Galera counts in `i64` and prints its -1 as 2^64-1 where it passes through an unsigned variable.
 pub(super) fn parse_seqno(text: &str) -> Result<Option<u64>, String> {
     match text {
         "-1" | "18446744073709551615" => Ok(None),
-        _ => text.parse().map(Some).map_err(|_| format!("`{text}` is no seqno")),
+        _ => text
+            .parse()
+            .map(Some)
+            .map_err(|_| format!("`{text}` is no seqno")),
     }
 }
 
@@ -114,15 +130,42 @@ mod tests {
     #[test]
     fn real_recovery_logs_give_the_position() {
         for (log, expected) in [
-            (fixture!("galera-10.11/e4-wsrep-recover-after-kill9.log"), "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170:81"),
-            (fixture!("galera-10.11/e4-kill9-all-under-load-n1-recovered.txt"), "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170:7459"),
-            (fixture!("galera-10.11/e9-joiner-killed-mid-rsync-SST-recover.log"), "00000000-0000-0000-0000-000000000000:-1"),
-            (fixture!("galera-10.11/e9b-joiner-killed-mid-rsync-SST-recover.log"), "169d522a-e4f8-11f1-b6d3-3a2b48115ae6:18"),
-            (fixture!("galera-10.11/wsrep-recover-gtid-mode-on.txt"), "169d522a-e4f8-11f1-b6d3-3a2b48115ae6:55,77-1-12190"),
-            (fixture!("galera-11.8/kill9-all-n2-wsrep-recover.log"), "72b28e72-e4fc-11f1-865b-c6b6a0870b7b:1887"),
-            (fixture!("galera-11.8/wsrep-recover-gtid-mode-on.log"), "169d522a-e4f8-11f1-b6d3-3a2b48115ae6:20558,0-1-32682"),
+            (
+                fixture!("galera-10.11/e4-wsrep-recover-after-kill9.log"),
+                "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170:81",
+            ),
+            (
+                fixture!("galera-10.11/e4-kill9-all-under-load-n1-recovered.txt"),
+                "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170:7459",
+            ),
+            (
+                fixture!("galera-10.11/e9-joiner-killed-mid-rsync-SST-recover.log"),
+                "00000000-0000-0000-0000-000000000000:-1",
+            ),
+            (
+                fixture!("galera-10.11/e9b-joiner-killed-mid-rsync-SST-recover.log"),
+                "169d522a-e4f8-11f1-b6d3-3a2b48115ae6:18",
+            ),
+            (
+                fixture!("galera-10.11/wsrep-recover-gtid-mode-on.txt"),
+                "169d522a-e4f8-11f1-b6d3-3a2b48115ae6:55,77-1-12190",
+            ),
+            (
+                fixture!("galera-11.8/kill9-all-n2-wsrep-recover.log"),
+                "72b28e72-e4fc-11f1-865b-c6b6a0870b7b:1887",
+            ),
+            (
+                fixture!("galera-11.8/wsrep-recover-gtid-mode-on.log"),
+                "169d522a-e4f8-11f1-b6d3-3a2b48115ae6:20558,0-1-32682",
+            ),
         ] {
-            assert_eq!(Position::from_recover_log(log).unwrap().unwrap().to_string(), expected);
+            assert_eq!(
+                Position::from_recover_log(log)
+                    .unwrap()
+                    .unwrap()
+                    .to_string(),
+                expected
+            );
         }
     }
 
@@ -130,18 +173,31 @@ mod tests {
     fn a_log_without_a_position_is_none_only_when_galera_was_off() {
         let off = "2026-11-20 15:45:00 0 [Note] WSREP: disabled, skipping position recovery\n";
         assert_eq!(Position::from_recover_log(off), Ok(None));
-        assert!(Position::from_recover_log(fixture!("galera-10.11/recover-while-running.log")).is_err());
+        assert!(
+            Position::from_recover_log(fixture!("galera-10.11/recover-while-running.log")).is_err()
+        );
         assert!(Position::from_recover_log("").is_err());
     }
 
     #[test]
     fn the_last_line_counts_even_when_it_is_unreadable() {
         let line = |position: &str| format!("[Note] WSREP: Recovered position: {position} \r\n");
-        let (first, second) = ("650ade90-e4f7-11f1-9ccc-d3c02d18f50e:5", "650ade90-e4f7-11f1-9ccc-d3c02d18f50e:9");
-        let last = Position::from_recover_log(&(line(first) + &line(second))).unwrap().unwrap();
-        assert_eq!(last.known(), Some((uuid!("650ade90-e4f7-11f1-9ccc-d3c02d18f50e"), 9)));
+        let (first, second) = (
+            "650ade90-e4f7-11f1-9ccc-d3c02d18f50e:5",
+            "650ade90-e4f7-11f1-9ccc-d3c02d18f50e:9",
+        );
+        let last = Position::from_recover_log(&(line(first) + &line(second)))
+            .unwrap()
+            .unwrap();
+        assert_eq!(
+            last.known(),
+            Some((uuid!("650ade90-e4f7-11f1-9ccc-d3c02d18f50e"), 9))
+        );
         assert!(Position::from_recover_log(&(line(first) + &line("650ade90"))).is_err());
-        assert!(Position::from_recover_log(&line("650ade90-e4f7-11f1-9ccc-d3c02d18f50e:9 and more")).is_err());
+        assert!(
+            Position::from_recover_log(&line("650ade90-e4f7-11f1-9ccc-d3c02d18f50e:9 and more"))
+                .is_err()
+        );
     }
 
     #[test]

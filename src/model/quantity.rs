@@ -51,17 +51,25 @@ impl FromStr for Quantity {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let bytes = bytes(text).ok_or_else(|| format!("`{text}` is no size: write it as 10Gi, 500Mi or 1.5T"))?;
+        let bytes = bytes(text)
+            .ok_or_else(|| format!("`{text}` is no size: write it as 10Gi, 500Mi or 1.5T"))?;
         if bytes == 0 || bytes > MOST {
-            return Err(format!("`{text}` is no size of a volume: it is 0 or more than Kubernetes counts"));
+            return Err(format!(
+                "`{text}` is no size of a volume: it is 0 or more than Kubernetes counts"
+            ));
         }
-        Ok(Self { bytes, text: text.to_owned() })
+        Ok(Self {
+            bytes,
+            text: text.to_owned(),
+        })
     }
 }
 
 /// Parts of a byte are rounded up, as Kubernetes does.
 fn bytes(text: &str) -> Option<u128> {
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    let digits = text
+        .find(|c: char| !c.is_ascii_digit() && c != '.')
+        .unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
     let (whole, part) = number.split_once('.').unwrap_or((number, ""));
     let all = format!("{whole}{part}");
@@ -69,12 +77,20 @@ fn bytes(text: &str) -> Option<u128> {
     if all.is_empty() || part.contains('.') || all.len() > 30 {
         return None;
     }
-    let factor = match unit.strip_prefix(['e', 'E']).filter(|power| power.starts_with(|c: char| c.is_ascii_digit())) {
+    let factor = match unit
+        .strip_prefix(['e', 'E'])
+        .filter(|power| power.starts_with(|c: char| c.is_ascii_digit()))
+    {
         Some(power) => 10_u128.checked_pow(power.parse().ok()?)?,
         None => UNITS.iter().find(|(name, _)| *name == unit)?.1,
     };
     let scale = 10_u128.checked_pow(u32::try_from(part.len()).ok()?)?;
-    Some(all.parse::<u128>().ok()?.checked_mul(factor)?.div_ceil(scale))
+    Some(
+        all.parse::<u128>()
+            .ok()?
+            .checked_mul(factor)?
+            .div_ceil(scale),
+    )
 }
 
 impl fmt::Display for Quantity {
@@ -104,15 +120,20 @@ mod tests {
             ("5.", 5),
             ("0.3", 1),
         ] {
-            assert_eq!(text.parse::<Quantity>().map(|size| size.bytes), Ok(wanted), "{text}");
+            assert_eq!(
+                text.parse::<Quantity>().map(|size| size.bytes),
+                Ok(wanted),
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn an_invalid_size_is_an_error() {
-        for text in
-            ["", "Gi", "1X", "-1Gi", "+1", "1 Gi", "1gi", "1GB", "100m", "0", "0Gi", "1.2.3", ".", "1e", "9Ei", "1e40", "1e99999"]
-        {
+        for text in [
+            "", "Gi", "1X", "-1Gi", "+1", "1 Gi", "1gi", "1GB", "100m", "0", "0Gi", "1.2.3", ".",
+            "1e", "9Ei", "1e40", "1e99999",
+        ] {
             assert!(text.parse::<Quantity>().is_err(), "{text}");
         }
     }

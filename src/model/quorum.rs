@@ -19,7 +19,10 @@ impl Quorum {
     #[must_use]
     pub fn new(total: u32, votes: BTreeMap<Ordinal, u32>) -> Self {
         let known: u32 = votes.values().sum();
-        Self { total: total.max(known), votes }
+        Self {
+            total: total.max(known),
+            votes,
+        }
     }
 
     #[must_use]
@@ -53,7 +56,10 @@ impl Quorum {
     pub fn without(&self, left: Ordinal) -> Self {
         let mut votes = self.votes.clone();
         votes.remove(&left);
-        Self { total: self.total - self.weight([left]), votes }
+        Self {
+            total: self.total - self.weight([left]),
+            votes,
+        }
     }
 
     /// The votes after one more member has joined, with the default weight.
@@ -61,15 +67,25 @@ impl Quorum {
     pub fn with(&self, joined: Ordinal) -> Self {
         let mut votes = self.votes.clone();
         votes.insert(joined, 1);
-        Self { total: self.total + 1, votes }
+        Self {
+            total: self.total + 1,
+            votes,
+        }
     }
 
     /// How many members may disappear at once, whichever they are. For members that do not respond, the worst case is assumed.
     #[must_use]
     pub fn spare(&self) -> usize {
-        let mut weights: Vec<u32> = self.votes.values().copied().chain([self.unasked()]).collect();
+        let mut weights: Vec<u32> = self
+            .votes
+            .values()
+            .copied()
+            .chain([self.unasked()])
+            .collect();
         weights.sort_unstable_by_key(|weight| Reverse(*weight));
-        (1..=self.votes.len()).take_while(|count| self.holds(weights[..*count].iter().sum(), 0)).count()
+        (1..=self.votes.len())
+            .take_while(|count| self.holds(weights[..*count].iter().sum(), 0))
+            .count()
     }
 
     fn weight(&self, members: impl IntoIterator<Item = Ordinal>) -> u32 {
@@ -97,7 +113,8 @@ mod tests {
 
     /// Members 0, 1 … with these weights, and the weight of members that do not respond.
     fn quorum(weights: &[u32], unasked: u32) -> Quorum {
-        let votes: BTreeMap<Ordinal, u32> = (0..).map(Ordinal).zip(weights.iter().copied()).collect();
+        let votes: BTreeMap<Ordinal, u32> =
+            (0..).map(Ordinal).zip(weights.iter().copied()).collect();
         Quorum::new(weights.iter().sum::<u32>() + unasked, votes)
     }
 
@@ -125,7 +142,11 @@ mod tests {
             (&[0, 1], 0, &[0], true),
         ] {
             let lost: Vec<Ordinal> = lost.iter().copied().map(Ordinal).collect();
-            assert_eq!(quorum(weights, unasked).survives_loss(lost.clone()), survives, "{weights:?}+{unasked} without {lost:?}");
+            assert_eq!(
+                quorum(weights, unasked).survives_loss(lost.clone()),
+                survives,
+                "{weights:?}+{unasked} without {lost:?}"
+            );
         }
     }
 
@@ -140,7 +161,11 @@ mod tests {
             (&[1, 1], 1, 1),
             (&[2, 1], 0, 0),
         ] {
-            assert_eq!(quorum(weights, unasked).spare(), spare, "{weights:?}+{unasked}");
+            assert_eq!(
+                quorum(weights, unasked).spare(),
+                spare,
+                "{weights:?}+{unasked}"
+            );
         }
     }
 
@@ -149,13 +174,18 @@ mod tests {
         let three = quorum(&[1, 1, 1], 0);
         let two = three.without(Ordinal(2));
         let one = two.without(Ordinal(1));
-        assert!(three.survives_leave(Ordinal(2)) && two.survives_leave(Ordinal(1)) && !one.survives_leave(Ordinal(0)));
+        assert!(
+            three.survives_leave(Ordinal(2))
+                && two.survives_leave(Ordinal(1))
+                && !one.survives_leave(Ordinal(0))
+        );
         assert!(three.survives_loss([Ordinal(2)]) && !two.survives_loss([Ordinal(1)]));
         assert_eq!(one, quorum(&[1], 0));
     }
 
     fn members() -> impl Strategy<Value = Quorum> {
-        (proptest::collection::vec(0..4u32, 1..6), 0..3u32).prop_map(|(weights, unasked)| quorum(&weights, unasked))
+        (proptest::collection::vec(0..4u32, 1..6), 0..3u32)
+            .prop_map(|(weights, unasked)| quorum(&weights, unasked))
     }
 
     proptest! {

@@ -83,7 +83,9 @@ impl Channel {
     #[must_use]
     pub fn because(&self) -> String {
         let error = self.sql_error.as_ref().or(self.io_error.as_ref());
-        error.map_or_else(String::new, |error| format!(": {} {}", error.code, error.text))
+        error.map_or_else(String::new, |error| {
+            format!(": {} {}", error.code, error.text)
+        })
     }
 
     /// Reads one row, as column names and values (`None` for NULL). Columns that only some versions or only
@@ -94,7 +96,11 @@ impl Channel {
     pub fn from_row(row: &BTreeMap<String, Option<String>>) -> Result<Self, String> {
         let read = Row(row);
         Ok(Self {
-            name: row.get("Connection_name").cloned().flatten().unwrap_or_default(),
+            name: row
+                .get("Connection_name")
+                .cloned()
+                .flatten()
+                .unwrap_or_default(),
             source_host: read.text("Master_Host")?.to_owned(),
             source_port: read.number("Master_Port")?,
             source_server_id: read.number("Master_Server_Id")?,
@@ -103,12 +109,20 @@ impl Channel {
                 "No" => IoThread::No,
                 "Connecting" => IoThread::Connecting,
                 "Preparing" => IoThread::Preparing,
-                other => return Err(format!("Slave_IO_Running is `{other}`, which is no state of that thread")),
+                other => {
+                    return Err(format!(
+                        "Slave_IO_Running is `{other}`, which is no state of that thread"
+                    ));
+                }
             },
             sql_running: match read.text("Slave_SQL_Running")? {
                 "Yes" => true,
                 "No" => false,
-                other => return Err(format!("Slave_SQL_Running is `{other}`, neither Yes nor No")),
+                other => {
+                    return Err(format!(
+                        "Slave_SQL_Running is `{other}`, neither Yes nor No"
+                    ));
+                }
             },
             io_error: read.error("Last_IO_Errno", "Last_IO_Error")?,
             sql_error: read.error("Last_SQL_Errno", "Last_SQL_Error")?,
@@ -117,15 +131,26 @@ impl Channel {
                 None => None,
             },
             uses_gtid: matches!(read.text("Using_Gtid")?, "Slave_Pos" | "Current_Pos"),
-            gtid_io_pos: read.text("Gtid_IO_Pos")?.parse().map_err(|problem| format!("Gtid_IO_Pos: {problem}"))?,
-            relay_log_applied: [("Master_Log_File", "Relay_Master_Log_File"), ("Read_Master_Log_Pos", "Exec_Master_Log_Pos")]
-                .iter()
-                .all(|(received, applied)| row.contains_key(*received) && row.get(*received) == row.get(*applied)),
+            gtid_io_pos: read
+                .text("Gtid_IO_Pos")?
+                .parse()
+                .map_err(|problem| format!("Gtid_IO_Pos: {problem}"))?,
+            relay_log_applied: [
+                ("Master_Log_File", "Relay_Master_Log_File"),
+                ("Read_Master_Log_Pos", "Exec_Master_Log_Pos"),
+            ]
+            .iter()
+            .all(|(received, applied)| {
+                row.contains_key(*received) && row.get(*received) == row.get(*applied)
+            }),
             delay_seconds: read.number("SQL_Delay")?,
             filters: FILTERS
                 .iter()
                 .filter_map(|name| {
-                    row.get(*name)?.as_ref().filter(|value| !value.is_empty()).map(|value| format!("{name}: {value}"))
+                    row.get(*name)?
+                        .as_ref()
+                        .filter(|value| !value.is_empty())
+                        .map(|value| format!("{name}: {value}"))
                 })
                 .collect(),
         })
@@ -147,11 +172,15 @@ impl Row<'_> {
 
     fn number<T: std::str::FromStr>(&self, column: &str) -> Result<T, String> {
         let text = self.text(column)?;
-        text.parse().map_err(|_| format!("{column} is `{text}`, not a number"))
+        text.parse()
+            .map_err(|_| format!("{column} is `{text}`, not a number"))
     }
 
     fn error(&self, code: &str, text: &str) -> Result<Option<ServerError>, String> {
-        let error = ServerError { code: self.number(code)?, text: self.text(text)?.to_owned() };
+        let error = ServerError {
+            code: self.number(code)?,
+            text: self.text(text)?.to_owned(),
+        };
         Ok(Some(error).filter(|error| error.code != 0))
     }
 }
@@ -167,9 +196,14 @@ mod tests {
         for line in vertical.lines() {
             if line.starts_with("***") {
                 rows.push(BTreeMap::new());
-            } else if let (Some(row), Some((column, value))) = (rows.last_mut(), line.split_once(':')) {
+            } else if let (Some(row), Some((column, value))) =
+                (rows.last_mut(), line.split_once(':'))
+            {
                 let value = value.strip_prefix(' ').unwrap_or(value);
-                row.insert(column.trim().to_owned(), (value != "NULL").then(|| value.to_owned()));
+                row.insert(
+                    column.trim().to_owned(),
+                    (value != "NULL").then(|| value.to_owned()),
+                );
             }
         }
         rows
@@ -203,11 +237,36 @@ mod tests {
     #[test]
     fn a_running_replica_reads_the_same_from_both_statements_and_both_versions() {
         for (vertical, host, server_id, position) in [
-            (fixture!("replication/10.11-show-all-replicas-status-vertical.txt"), "127.0.0.21", 11, "0-11-4"),
-            (fixture!("replication/10.11-show-replica-status-vertical.txt"), "127.0.0.21", 11, "0-11-4"),
-            (fixture!("replication/11.8-show-all-replicas-status-vertical.txt"), "127.0.0.24", 14, "0-14-4"),
-            (fixture!("replication/11.8-show-replica-status-vertical.txt"), "127.0.0.24", 14, "0-14-4"),
-            (fixture!("replication/10.11-demoted-old-primary-status.txt"), "127.0.0.22", 12, "0-12-3511"),
+            (
+                fixture!("replication/10.11-show-all-replicas-status-vertical.txt"),
+                "127.0.0.21",
+                11,
+                "0-11-4",
+            ),
+            (
+                fixture!("replication/10.11-show-replica-status-vertical.txt"),
+                "127.0.0.21",
+                11,
+                "0-11-4",
+            ),
+            (
+                fixture!("replication/11.8-show-all-replicas-status-vertical.txt"),
+                "127.0.0.24",
+                14,
+                "0-14-4",
+            ),
+            (
+                fixture!("replication/11.8-show-replica-status-vertical.txt"),
+                "127.0.0.24",
+                14,
+                "0-14-4",
+            ),
+            (
+                fixture!("replication/10.11-demoted-old-primary-status.txt"),
+                "127.0.0.22",
+                12,
+                "0-12-3511",
+            ),
         ] {
             assert_eq!(channel(vertical), running(host, server_id, position));
         }
@@ -215,26 +274,55 @@ mod tests {
 
     #[test]
     fn a_broken_replica_has_no_lag_but_an_error() {
-        let diverged = channel(fixture!("replication/10.11-errant-old-primary-rejoin-status.txt"));
-        assert_eq!((diverged.io, diverged.sql_running, diverged.lag_seconds), (IoThread::No, true, None));
+        let diverged = channel(fixture!(
+            "replication/10.11-errant-old-primary-rejoin-status.txt"
+        ));
+        assert_eq!(
+            (diverged.io, diverged.sql_running, diverged.lag_seconds),
+            (IoThread::No, true, None)
+        );
         let error = diverged.io_error.unwrap();
         assert_eq!(error.code, 1236);
         assert!(error.text.contains("the slave has diverged"));
-        let stopped = channel(fixture!("replication/10.11-replica-with-local-errant-trx-status.txt"));
-        assert_eq!((stopped.io, stopped.sql_running, stopped.lag_seconds), (IoThread::Yes, false, None));
+        let stopped = channel(fixture!(
+            "replication/10.11-replica-with-local-errant-trx-status.txt"
+        ));
+        assert_eq!(
+            (stopped.io, stopped.sql_running, stopped.lag_seconds),
+            (IoThread::Yes, false, None)
+        );
         assert_eq!(stopped.sql_error.unwrap().code, 1950);
         assert_eq!(stopped.gtid_io_pos.to_string(), "0-12-3519");
     }
 
     #[test]
     fn what_is_missing_or_odd_is_named() {
-        let row = rows(fixture!("replication/10.11-show-all-replicas-status-vertical.txt")).remove(0);
+        let row = rows(fixture!(
+            "replication/10.11-show-all-replicas-status-vertical.txt"
+        ))
+        .remove(0);
         for (column, value, problem) in [
-            ("Slave_IO_Running", Some("Perhaps"), "Slave_IO_Running is `Perhaps`, which is no state of that thread"),
-            ("Slave_SQL_Running", Some(""), "Slave_SQL_Running is ``, neither Yes nor No"),
+            (
+                "Slave_IO_Running",
+                Some("Perhaps"),
+                "Slave_IO_Running is `Perhaps`, which is no state of that thread",
+            ),
+            (
+                "Slave_SQL_Running",
+                Some(""),
+                "Slave_SQL_Running is ``, neither Yes nor No",
+            ),
             ("Master_Port", Some("x"), "Master_Port is `x`, not a number"),
-            ("Gtid_IO_Pos", Some("0-1"), "Gtid_IO_Pos: `0-1` is no GTID (DOMAIN-SERVER-SEQUENCE)"),
-            ("Seconds_Behind_Master", None, "the replica status has no column Seconds_Behind_Master"),
+            (
+                "Gtid_IO_Pos",
+                Some("0-1"),
+                "Gtid_IO_Pos: `0-1` is no GTID (DOMAIN-SERVER-SEQUENCE)",
+            ),
+            (
+                "Seconds_Behind_Master",
+                None,
+                "the replica status has no column Seconds_Behind_Master",
+            ),
         ] {
             let mut damaged = row.clone();
             match value {

@@ -33,7 +33,9 @@ fn interval_hours(cron: &str) -> Option<i64> {
         _ => {}
     }
     let fields: Vec<&str> = schedule.split_whitespace().collect();
-    let [_, hour, day, month, weekday] = fields[..] else { return None };
+    let [_, hour, day, month, weekday] = fields[..] else {
+        return None;
+    };
     // A list or a step runs more often, which only makes the bound looser.
     Some(match (hour, day, month, weekday) {
         (_, _, month, _) if month != "*" => 366 * 24,

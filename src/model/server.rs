@@ -113,13 +113,19 @@ impl Server {
     #[must_use]
     pub fn galera_position(&self) -> Option<Position> {
         let status = &self.galera.as_ref()?.status;
-        Some(Position { uuid: status.local_state_uuid, seqno: Some(status.last_committed?), gtid: None })
+        Some(Position {
+            uuid: status.local_state_uuid,
+            seqno: Some(status.last_committed?),
+            gtid: None,
+        })
     }
 
     /// Whether it applies transactions later on purpose (`MASTER_DELAY`).
     #[must_use]
     pub fn is_delayed(&self) -> bool {
-        self.channels.iter().any(|channel| channel.delay_seconds > 0)
+        self.channels
+            .iter()
+            .any(|channel| channel.delay_seconds > 0)
     }
 
     /// The transactions of this server that `source` lacked when it was queried.
@@ -140,14 +146,22 @@ impl Server {
     /// Whether [`Self::errant_against`] depends on where the binary log of `source` begins.
     #[must_use]
     pub fn needs_log_start(&self, source: &Self) -> bool {
-        self.gtid.errant_against(&source.gtid).iter().any(|errant| self.may_predate_log(errant, source))
+        self.gtid
+            .errant_against(&source.gtid)
+            .iter()
+            .any(|errant| self.may_predate_log(errant, source))
     }
 
     /// The binary log of a server that began as a copy knows nothing of earlier primaries, although the server has their transactions. That
     /// is possible here: the log does not know the writer, and both servers are past its last transaction.
     fn may_predate_log(&self, errant: &Errant, source: &Self) -> bool {
-        let sequence = |position: &GtidList| position.0.get(&errant.domain).map(|gtid| gtid.sequence);
-        source.gtid.binlog_state.sequence(errant.domain, errant.server) == 0
+        let sequence =
+            |position: &GtidList| position.0.get(&errant.domain).map(|gtid| gtid.sequence);
+        source
+            .gtid
+            .binlog_state
+            .sequence(errant.domain, errant.server)
+            == 0
             && sequence(&source.gtid.slave_pos) > Some(errant.to)
             && sequence(&self.gtid.applied()) > Some(errant.to)
     }
@@ -155,14 +169,19 @@ impl Server {
     /// The same without those that the primary may have written since.
     #[must_use]
     pub fn errant(&self, primary: &Self) -> Vec<Errant> {
-        self.errant_against(primary).into_iter().filter(|errant| !self.may_have_received(errant, primary)).collect()
+        self.errant_against(primary)
+            .into_iter()
+            .filter(|errant| !self.may_have_received(errant, primary))
+            .collect()
     }
 
     /// Whether it normally gets every row of its source: without filters, delay and skipped errors. Its position shows no missing rows.
     #[must_use]
     pub fn is_full_replica(&self) -> bool {
         let is_full = |channel: &Channel| channel.filters.is_empty() && channel.delay_seconds == 0;
-        !self.channels.is_empty() && self.skips_errors.is_empty() && self.channels.iter().all(is_full)
+        !self.channels.is_empty()
+            && self.skips_errors.is_empty()
+            && self.channels.iter().all(is_full)
     }
 
     /// Whether `errant`, which this replica has and its primary lacks, may be a write of the primary after it was queried: the replica receives
@@ -170,8 +189,15 @@ impl Server {
     #[must_use]
     pub fn may_have_received(&self, errant: &Errant, primary: &Self) -> bool {
         errant.server == primary.server_id
-            && self.channels.iter().any(|channel| channel.io == IoThread::Yes)
-            && primary.gtid.binlog_state.sequence(errant.domain, errant.server) > 0
+            && self
+                .channels
+                .iter()
+                .any(|channel| channel.io == IoThread::Yes)
+            && primary
+                .gtid
+                .binlog_state
+                .sequence(errant.domain, errant.server)
+                > 0
     }
 }
 
@@ -185,7 +211,8 @@ impl Gtids {
     /// The transactions of this server that `source` lacks. Exact if the source's binary log goes back far enough; of a source that was
     /// rebuilt or reset, or that does not log what it replicates, only those beyond its position are found.
     fn errant_against(&self, source: &Self) -> Vec<Errant> {
-        let logged = |gtid: &Gtid| source.binlog_state.sequence(gtid.domain, gtid.server) >= gtid.sequence;
+        let logged =
+            |gtid: &Gtid| source.binlog_state.sequence(gtid.domain, gtid.server) >= gtid.sequence;
         if !source.binlog_state.is_empty() && source.slave_pos.0.values().all(logged) {
             self.binlog_state.errant_against(&source.binlog_state)
         } else {
@@ -243,9 +270,15 @@ impl Access {
         if self.skip_networking {
             return Some("skip_networking: ON".to_owned());
         }
-        let address = self.bind_address.as_ref().filter(|address| !address.is_empty())?;
+        let address = self
+            .bind_address
+            .as_ref()
+            .filter(|address| !address.is_empty())?;
         let is_local = |one: &str| one == "localhost" || one == "::1" || one.starts_with("127.");
-        address.split(',').all(|one| is_local(one.trim())).then(|| format!("bind_address: {address}"))
+        address
+            .split(',')
+            .all(|one| is_local(one.trim()))
+            .then(|| format!("bind_address: {address}"))
     }
 
     /// The setting that prevents writes, as `NAME: VALUE`. `read_only` is handled elsewhere.
@@ -257,7 +290,10 @@ impl Access {
             (self.innodb_read_only, "innodb_read_only: ON".to_owned()),
             (self.tx_read_only, "tx_read_only: ON".to_owned()),
         ];
-        settings.into_iter().find(|(holds, _)| *holds).map(|(_, setting)| setting)
+        settings
+            .into_iter()
+            .find(|(holds, _)| *holds)
+            .map(|(_, setting)| setting)
     }
 }
 
@@ -288,7 +324,14 @@ mod tests {
 
     #[test]
     fn only_an_address_of_the_pod_itself_keeps_clients_away() {
-        let closed = |address: &str| Access { bind_address: Some(address.to_owned()), ..Access::default() }.closed_by().is_some();
+        let closed = |address: &str| {
+            Access {
+                bind_address: Some(address.to_owned()),
+                ..Access::default()
+            }
+            .closed_by()
+            .is_some()
+        };
         for (address, expected) in [
             ("127.0.0.1", true),
             ("localhost", true),
@@ -319,13 +362,29 @@ mod tests {
             (11, false, None, false),
         ] {
             (replica.server_id, replica.gtid.strict) = (id, strict);
-            source.binlog.start = start.map(|gtid| Fact::Known(LogStart::after([gtid.parse().unwrap()])));
-            assert_eq!(!replica.errant_against(&source).is_empty(), is_errant, "{id} {strict} {start:?}");
+            source.binlog.start =
+                start.map(|gtid| Fact::Known(LogStart::after([gtid.parse().unwrap()])));
+            assert_eq!(
+                !replica.errant_against(&source).is_empty(),
+                is_errant,
+                "{id} {strict} {start:?}"
+            );
         }
-        (replica.server_id, source.binlog.start) = (10, LogStart::of_event("Gtid_list", "[0-11-5000]").map(Fact::Known));
-        assert_eq!(replica.errant_against(&source).len(), 1, "logs that expire hide nothing");
+        (replica.server_id, source.binlog.start) = (
+            10,
+            LogStart::of_event("Gtid_list", "[0-11-5000]").map(Fact::Known),
+        );
+        assert_eq!(
+            replica.errant_against(&source).len(),
+            1,
+            "logs that expire hide nothing"
+        );
         replica.gtid = gtids("0-10-1716", "", "0-10-1716");
-        assert_eq!(replica.errant_against(&source).len(), 1, "an old primary that has not replicated since");
+        assert_eq!(
+            replica.errant_against(&source).len(),
+            1,
+            "an old primary that has not replicated since"
+        );
     }
 
     #[test]
@@ -333,14 +392,21 @@ mod tests {
         let old_primary = gtids("0-12-3513", "", "0-12-3513");
         for (source, expected) in [
             // Promoted replica with its whole log.
-            (gtids("0-12-3511,0-11-3514", "0-12-3511", "0-11-3514"), "0-12-3512..3513"),
+            (
+                gtids("0-12-3511,0-11-3514", "0-12-3511", "0-11-3514"),
+                "0-12-3512..3513",
+            ),
             // Rebuilt: an empty binary log.
             (gtids("", "0-12-3511", ""), "0-12-3512..3513"),
             (gtids("", "0-12-3600", ""), ""),
             // Rebuilt and promoted: what server 12 wrote is not in its log, its position is beyond it.
             (gtids("0-11-3600", "0-12-3599", "0-11-3600"), ""),
         ] {
-            let errant: Vec<String> = old_primary.errant_against(&source).iter().map(ToString::to_string).collect();
+            let errant: Vec<String> = old_primary
+                .errant_against(&source)
+                .iter()
+                .map(ToString::to_string)
+                .collect();
             assert_eq!(errant.join(","), expected, "{source:?}");
         }
     }

@@ -77,15 +77,31 @@ impl Snapshot {
     /// The newest backup: recorded by this program, or made by mariadb-operator.
     #[must_use]
     pub fn last_backup(&self) -> Option<LastBackup> {
-        let recorded = self.objects.undertaking.known().ok().and_then(|known| known.backup.clone());
-        let by_operator = self.objects.manager.operator().and_then(|operator| operator.backups.known().ok());
+        let recorded = self
+            .objects
+            .undertaking
+            .known()
+            .ok()
+            .and_then(|known| known.backup.clone());
+        let by_operator = self
+            .objects
+            .manager
+            .operator()
+            .and_then(|operator| operator.backups.known().ok());
         let succeeded = by_operator.into_iter().flatten().filter_map(|backup| {
             let (kind, method) = match backup.kind {
                 BackupKind::Logical => ("backup", Method::Logical),
                 BackupKind::Physical => ("physicalbackup", Method::Physical),
             };
             let place = format!("{kind}/{}", backup.name);
-            Some(LastBackup { place, on: None, method, as_of: backup.last_success()?, size_bytes: None, description: None })
+            Some(LastBackup {
+                place,
+                on: None,
+                method,
+                as_of: backup.last_success()?,
+                size_bytes: None,
+                description: None,
+            })
         });
         succeeded.chain(recorded).max_by_key(|backup| backup.as_of)
     }
@@ -102,22 +118,47 @@ impl Snapshot {
     pub fn ordinal_at(&self, host: &str) -> Option<Ordinal> {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let mut labels = host.split('.');
-        let pod = labels.next().and_then(|name| Ordinal::of_pod(&self.target.name, name));
-        let here = labels.next().is_none_or(|service| service == self.objects.stateful_set.service_name)
-            && labels.next().is_none_or(|namespace| namespace == self.target.namespace)
+        let pod = labels
+            .next()
+            .and_then(|name| Ordinal::of_pod(&self.target.name, name));
+        let here = labels
+            .next()
+            .is_none_or(|service| service == self.objects.stateful_set.service_name)
+            && labels
+                .next()
+                .is_none_or(|namespace| namespace == self.target.namespace)
             && labels.next().is_none_or(|kind| kind == "svc");
         let address = address_in(&host).map_or_else(|| host.clone(), |address| address.to_string());
-        let is_ip = |member: &Member| member.pod.as_ref().is_some_and(|pod| pod.ip.as_ref() == Some(&address));
-        let by_ip = || self.members.iter().find(|(_, member)| is_ip(member)).map(|(ordinal, _)| *ordinal);
-        pod.filter(|ordinal| here && self.members.contains_key(ordinal)).or_else(by_ip)
+        let is_ip = |member: &Member| {
+            member
+                .pod
+                .as_ref()
+                .is_some_and(|pod| pod.ip.as_ref() == Some(&address))
+        };
+        let by_ip = || {
+            self.members
+                .iter()
+                .find(|(_, member)| is_ip(member))
+                .map(|(ordinal, _)| *ordinal)
+        };
+        pod.filter(|ordinal| here && self.members.contains_key(ordinal))
+            .or_else(by_ip)
     }
 
     /// Whether the node that a PVC records is known to be gone, NotReady or out of service.
     #[must_use]
     pub fn is_node_down(&self, claim: &Claim) -> bool {
-        let serves =
-            |node: &Node| Some(&node.name) == claim.node.as_ref() && node.ready == NodeReady::Yes && !node.is_out_of_service();
-        claim.node.is_some() && self.objects.nodes.known().is_ok_and(|nodes| !nodes.iter().any(serves))
+        let serves = |node: &Node| {
+            Some(&node.name) == claim.node.as_ref()
+                && node.ready == NodeReady::Yes
+                && !node.is_out_of_service()
+        };
+        claim.node.is_some()
+            && self
+                .objects
+                .nodes
+                .known()
+                .is_ok_and(|nodes| !nodes.iter().any(serves))
     }
 
     /// Whether nothing can have changed since a moment ago: no pod exists, and the StatefulSet creates none.
@@ -131,7 +172,10 @@ impl Snapshot {
     /// The members that the StatefulSet runs now, `[start, start + replicas)`.
     pub fn expected(&self) -> impl Iterator<Item = (Ordinal, &Member)> {
         let set = &self.objects.stateful_set;
-        self.members.iter().map(|(ordinal, member)| (*ordinal, member)).filter(|(ordinal, _)| set.wants(*ordinal))
+        self.members
+            .iter()
+            .map(|(ordinal, member)| (*ordinal, member))
+            .filter(|(ordinal, _)| set.wants(*ordinal))
     }
 }
 
@@ -143,17 +187,36 @@ mod tests {
     #[test]
     fn a_host_is_a_pod_by_its_name_here_or_its_ip() {
         let seen = healthy_galera();
-        for host in ["db-1", "db-1.db", "db-1.db.shop", "db-1.db.shop.svc.cluster.local", "127.0.0.12"] {
+        for host in [
+            "db-1",
+            "db-1.db",
+            "db-1.db.shop",
+            "db-1.db.shop.svc.cluster.local",
+            "127.0.0.12",
+        ] {
             assert_eq!(seen.ordinal_at(host), Some(Ordinal(1)), "{host}");
         }
-        for host in ["", "db", "db-7", "db-1.db.other.svc", "db-1.example.org", "10.0.0.1", "db-01"] {
+        for host in [
+            "",
+            "db",
+            "db-7",
+            "db-1.db.other.svc",
+            "db-1.example.org",
+            "10.0.0.1",
+            "db-01",
+        ] {
             assert_eq!(seen.ordinal_at(host), None, "{host}");
         }
     }
 
     #[test]
     fn a_snapshot_survives_being_written_down() {
-        for seen in [healthy_galera(), healthy_replication(), zero_uuid(), moment(["killed-1s-n1", "-", "-"])] {
+        for seen in [
+            healthy_galera(),
+            healthy_replication(),
+            zero_uuid(),
+            moment(["killed-1s-n1", "-", "-"]),
+        ] {
             let text = serde_json::to_string(&seen).unwrap();
             assert_eq!(serde_json::from_str::<Snapshot>(&text).unwrap(), seen);
         }

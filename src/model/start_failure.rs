@@ -74,7 +74,10 @@ const SIGNS: &[(Cause, &[&str])] = &[
         ],
     ),
     (Cause::WrongArchitecture, &["exec format error"]),
-    (Cause::PathReadOnly, &["Read-only file system", "Errcode: 30"]),
+    (
+        Cause::PathReadOnly,
+        &["Read-only file system", "Errcode: 30"],
+    ),
     (
         Cause::DataNotWritable,
         &[
@@ -99,17 +102,32 @@ const SIGNS: &[(Cause, &[&str])] = &[
     (Cause::NoRootPassword, &["password option is not specified"]),
     (
         Cause::DataInUse,
-        &["Unable to lock ./ibdata1 error: 11", "Can't lock aria control file", "file is probably in use by another process"],
+        &[
+            "Unable to lock ./ibdata1 error: 11",
+            "Can't lock aria control file",
+            "file is probably in use by another process",
+        ],
     ),
     (Cause::PortInUse, &["Address already in use"]),
     (
         Cause::NoMemory,
-        &["Cannot allocate memory for the buffer pool", "Cannot map innodb_buffer_pool_size", "Out of memory (Needed"],
+        &[
+            "Cannot allocate memory for the buffer pool",
+            "Cannot map innodb_buffer_pool_size",
+            "Out of memory (Needed",
+        ],
     ),
-    (Cause::UpgradeAfterCrash, &["Upgrade after a crash is not supported"]),
+    (
+        Cause::UpgradeAfterCrash,
+        &["Upgrade after a crash is not supported"],
+    ),
     (
         Cause::DataOfNewerVersion,
-        &["Unsupported redo log format", "has been removed on upgrade to MariaDB 11.0 or later", "Downgrade*is not supported"],
+        &[
+            "Unsupported redo log format",
+            "has been removed on upgrade to MariaDB 11.0 or later",
+            "Downgrade*is not supported",
+        ],
     ),
     (
         Cause::DataCorrupt,
@@ -125,7 +143,14 @@ const SIGNS: &[(Cause, &[&str])] = &[
         ],
     ),
     // Options of a missing plugin are unknown as well. A missing plugin alone does not prevent a start.
-    (Cause::LibraryMissing, &["wsrep_load(): dlopen()", "Can't open shared library '", "Couldn't load plugins from '"]),
+    (
+        Cause::LibraryMissing,
+        &[
+            "wsrep_load(): dlopen()",
+            "Can't open shared library '",
+            "Couldn't load plugins from '",
+        ],
+    ),
     (
         Cause::UnknownSetting,
         &[
@@ -137,8 +162,14 @@ const SIGNS: &[(Cause, &[&str])] = &[
             "Unknown suffix '",
         ],
     ),
-    (Cause::BootstrapRefused, &["It may not be safe to bootstrap the cluster from this node"]),
-    (Cause::OwnNameNotResolved, &["[Warning]*Failed to open IST listener*Host not found"]),
+    (
+        Cause::BootstrapRefused,
+        &["It may not be safe to bootstrap the cluster from this node"],
+    ),
+    (
+        Cause::OwnNameNotResolved,
+        &["[Warning]*Failed to open IST listener*Host not found"],
+    ),
     (Cause::PeersNotResolved, &["No address to connect"]),
     (
         Cause::TransferFailed,
@@ -169,28 +200,46 @@ const FOLLOWS: &[&str] = &[
 /// Reads the log of one run that has ended.
 #[must_use]
 pub fn start_failure(log: &str) -> Option<StartFailure> {
-    let lines: Vec<&str> = log.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let lines: Vec<&str> = log
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .collect();
     // Errors from before the server accepted clients did not keep it from starting.
-    let ready = lines.iter().rposition(|line| line.contains("ready for connections"));
+    let ready = lines
+        .iter()
+        .rposition(|line| line.contains("ready for connections"));
     let lines = &lines[ready.map_or(0, |at| at + 1)..];
     if let Some((cause, line)) = known(lines) {
-        return Some(StartFailure { cause: Some(cause), line: quotable(line), seen_by: None });
+        return Some(StartFailure {
+            cause: Some(cause),
+            line: quotable(line),
+            seen_by: None,
+        });
     }
     // A server that was up and did not crash was stopped by something else, not by its last error.
     let has_failed = ready.is_none() || lines.iter().any(|line| line.contains("got signal"));
     let line = has_failed.then(|| last_error(lines)).flatten()?;
-    Some(StartFailure { cause: None, line: quotable(line), seen_by: None })
+    Some(StartFailure {
+        cause: None,
+        line: quotable(line),
+        seen_by: None,
+    })
 }
 
 /// The line of a donor's log that shows that its server rejected the account of the last state transfer.
 #[must_use]
 pub fn refused_transfer(log: &str) -> Option<String> {
     let lines: Vec<&str> = log.lines().collect();
-    let failed = lines.iter().rposition(|line| line.starts_with("WSREP_SST: [ERROR]") && line.contains("finished with error"))?;
+    let failed = lines.iter().rposition(|line| {
+        line.starts_with("WSREP_SST: [ERROR]") && line.contains("finished with error")
+    })?;
     let before = || lines[..failed].iter().rev();
     let user = before().find_map(|line| line.split_once("--user='")?.1.split('\'').next())?;
     let refusal = format!("Access denied for user '{user}'@");
-    before().find(|line| line.contains(&refusal)).map(|line| quotable(line))
+    before()
+        .find(|line| line.contains(&refusal))
+        .map(|line| quotable(line))
 }
 
 fn known<'a>(lines: &[&'a str]) -> Option<(Cause, &'a str)> {
@@ -200,7 +249,9 @@ fn known<'a>(lines: &[&'a str]) -> Option<(Cause, &'a str)> {
     });
     match found {
         Some((Cause::DiskFull, _)) => found,
-        _ => init_script(lines).map(|line| (Cause::InitScriptFailed, line)).or(found),
+        _ => init_script(lines)
+            .map(|line| (Cause::InitScriptFailed, line))
+            .or(found),
     }
 }
 
@@ -218,9 +269,13 @@ fn shows(line: &str, sign: &str) -> bool {
 
 /// The last error of an initialization script of the image that did not finish.
 fn init_script<'a>(lines: &[&'a str]) -> Option<&'a str> {
-    let begun = lines.iter().rposition(|line| line.contains("running /docker-entrypoint-initdb.d/"))?;
+    let begun = lines
+        .iter()
+        .rposition(|line| line.contains("running /docker-entrypoint-initdb.d/"))?;
     let after = &lines[begun + 1..];
-    let done = after.iter().any(|line| line.contains("init process done") || line.contains("Stopping temporary server"));
+    let done = after.iter().any(|line| {
+        line.contains("init process done") || line.contains("Stopping temporary server")
+    });
     (!done).then(|| last_error(after).unwrap_or(lines[begun]))
 }
 
@@ -229,36 +284,71 @@ fn last_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
     let is_error = |line: &&&str| line.contains("[ERROR]") || line.contains("ERROR ");
     let follows = |line: &&&str| FOLLOWS.iter().any(|words| line.contains(words));
     // A line of `set -x` shows a whole command, with its passwords.
-    let is_said = |line: &&&str| !["[Note]", "[Warning]"].iter().any(|level| line.contains(level)) && !line.starts_with('+');
+    let is_said = |line: &&&str| {
+        !["[Note]", "[Warning]"]
+            .iter()
+            .any(|level| line.contains(level))
+            && !line.starts_with('+')
+    };
     let lines = || lines.iter().rev();
-    let found =
-        lines().filter(is_error).find(|line| !follows(line)).or_else(|| lines().find(is_error)).or_else(|| lines().find(is_said));
+    let found = lines()
+        .filter(is_error)
+        .find(|line| !follows(line))
+        .or_else(|| lines().find(is_error))
+        .or_else(|| lines().find(is_said));
     found.copied()
 }
 
 /// Characters of a line that are shown at most.
 const LONGEST: usize = 300;
 /// What follows one of these may be a secret.
-const SECRETS: &[&str] =
-    &["password", "passwd", "pwd", "secret", "token", "identified", "credential", "auth=", "auth:", " -p", "near '"];
+const SECRETS: &[&str] = &[
+    "password",
+    "passwd",
+    "pwd",
+    "secret",
+    "token",
+    "identified",
+    "credential",
+    "auth=",
+    "auth:",
+    " -p",
+    "near '",
+];
 /// Where it is not.
-const PLAIN: &[&str] = &["password: yes)", "password: no)", "password option is not specified"];
+const PLAIN: &[&str] = &[
+    "password: yes)",
+    "password: no)",
+    "password option is not specified",
+];
 
 /// The message of a line, without time, level and secrets.
 fn quotable(line: &str) -> String {
-    let message =
-        ["[ERROR] ", "[Warning] ", "ERROR ==> "].iter().find_map(|level| Some(line.split_once(level)?.1)).unwrap_or(line);
+    let message = ["[ERROR] ", "[Warning] ", "ERROR ==> "]
+        .iter()
+        .find_map(|level| Some(line.split_once(level)?.1))
+        .unwrap_or(line);
     let message = ["[Entrypoint]: ", "/usr/sbin/mariadbd: ", "mariadbd: "]
         .iter()
-        .fold(message.trim(), |message, who| message.trim_start_matches(who));
+        .fold(message.trim(), |message, who| {
+            message.trim_start_matches(who)
+        });
     // What Galera advises there can cost data.
-    let message = message.split(" To force cluster bootstrap").next().unwrap_or(message);
+    let message = message
+        .split(" To force cluster bootstrap")
+        .next()
+        .unwrap_or(message);
     let lower = message.to_ascii_lowercase();
-    let secret = SECRETS.iter().flat_map(|word| lower.match_indices(word)).filter_map(|(at, word)| {
-        let plain = PLAIN.iter().any(|plain| lower[at..].starts_with(plain));
-        (!plain).then_some(at + word.len())
-    });
-    let user = lower.find("://").and_then(|at| lower[at..].contains('@').then_some(at + 3));
+    let secret = SECRETS
+        .iter()
+        .flat_map(|word| lower.match_indices(word))
+        .filter_map(|(at, word)| {
+            let plain = PLAIN.iter().any(|plain| lower[at..].starts_with(plain));
+            (!plain).then_some(at + word.len())
+        });
+    let user = lower
+        .find("://")
+        .and_then(|at| lower[at..].contains('@').then_some(at + 3));
     let (shown, more) = match secret.chain(user).min() {
         Some(end) if end < message.len() => (&message[..end], " (the rest is not shown)"),
         _ => (message, ""),
@@ -399,7 +489,11 @@ mod tests {
             fixture!("galera-10.11/e2-plain-start-no-peers-errlog.txt"),
             "WSREP: failed to open gcomm backend connection: 110: failed to reach primary view",
         ),
-        (Cause::WrongArchitecture, "exec /cfg/start: exec format error\n", "exec /cfg/start: exec format error"),
+        (
+            Cause::WrongArchitecture,
+            "exec /cfg/start: exec format error\n",
+            "exec /cfg/start: exec format error",
+        ),
         (
             Cause::InitScriptFailed,
             "2026-12-18  6:20:06 0 [Note] mariadbd: ready for connections.\n\
@@ -416,9 +510,18 @@ mod tests {
     fn known_causes_are_read_from_real_logs() {
         for (cause, log, line) in TOLD {
             let found = start_failure(log).unwrap();
-            assert_eq!((found.cause, found.line.as_str()), (Some(*cause), *line), "{log}");
+            assert_eq!(
+                (found.cause, found.line.as_str()),
+                (Some(*cause), *line),
+                "{log}"
+            );
         }
-        assert_eq!(start_failure(fixture!("galera-10.11/recover-while-running.log")).unwrap().cause, Some(Cause::DataInUse));
+        assert_eq!(
+            start_failure(fixture!("galera-10.11/recover-while-running.log"))
+                .unwrap()
+                .cause,
+            Some(Cause::DataInUse)
+        );
     }
 
     #[test]
@@ -430,9 +533,17 @@ mod tests {
                  WSREP_SST: [ERROR] mariadb-backup finished with error: 1. Check syslog for details (20261218 06:24:21.517)\n"
             )
         };
-        assert_eq!(refused_transfer(&log("sst")).unwrap(), "Access denied for user 'sst'@'localhost' (using password: YES)");
+        assert_eq!(
+            refused_transfer(&log("sst")).unwrap(),
+            "Access denied for user 'sst'@'localhost' (using password: YES)"
+        );
         assert_eq!(refused_transfer(&log("shop")), None);
-        assert_eq!(refused_transfer("[Warning] Access denied for user 'sst'@'localhost' (using password: YES)\n"), None);
+        assert_eq!(
+            refused_transfer(
+                "[Warning] Access denied for user 'sst'@'localhost' (using password: YES)\n"
+            ),
+            None
+        );
     }
 
     #[test]
@@ -457,7 +568,11 @@ mod tests {
             ),
             ("", None),
         ] {
-            assert_eq!(start_failure(log).map(|found| found.line).as_deref(), line, "{log}");
+            assert_eq!(
+                start_failure(log).map(|found| found.line).as_deref(),
+                line,
+                "{log}"
+            );
         }
     }
 
@@ -472,7 +587,10 @@ mod tests {
             "VAULT_TOKEN=hunter2 is refused",
         ] {
             let shown = quotable(line);
-            assert!(!shown.contains("hunter2") && shown.ends_with("(the rest is not shown)"), "{shown}");
+            assert!(
+                !shown.contains("hunter2") && shown.ends_with("(the rest is not shown)"),
+                "{shown}"
+            );
         }
         let whole = "Access denied for user 'sst'@'localhost' (using password: YES)";
         assert_eq!(quotable(whole), whole);

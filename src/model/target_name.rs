@@ -37,15 +37,27 @@ impl FromStr for TargetName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (kind, name) = text.split_once('/').map_or((None, text), |(kind, name)| (Some(kind), name));
+        let (kind, name) = text
+            .split_once('/')
+            .map_or((None, text), |(kind, name)| (Some(kind), name));
         let make: fn(String) -> Self = match kind.map(str::to_ascii_lowercase).as_deref() {
             None => Self::Any,
-            Some("sts" | "statefulset" | "statefulsets" | "statefulset.apps" | "statefulsets.apps") => Self::StatefulSet,
-            Some("mariadb" | "mariadbs" | "mariadb.k8s.mariadb.com" | "mariadbs.k8s.mariadb.com") => Self::MariaDb,
+            Some(
+                "sts" | "statefulset" | "statefulsets" | "statefulset.apps" | "statefulsets.apps",
+            ) => Self::StatefulSet,
+            Some(
+                "mariadb" | "mariadbs" | "mariadb.k8s.mariadb.com" | "mariadbs.k8s.mariadb.com",
+            ) => Self::MariaDb,
             Some("pod" | "pods" | "po") => {
-                return Err("a pod is not a cluster: give the StatefulSet, as NAME or sts/NAME".to_owned());
+                return Err(
+                    "a pod is not a cluster: give the StatefulSet, as NAME or sts/NAME".to_owned(),
+                );
             }
-            Some(kind) => return Err(format!("'{kind}' is not a kind of cluster: give NAME, sts/NAME or mariadb/NAME")),
+            Some(kind) => {
+                return Err(format!(
+                    "'{kind}' is not a kind of cluster: give NAME, sts/NAME or mariadb/NAME"
+                ));
+            }
         };
         if is_object_name(name) {
             Ok(make(name.to_owned()))
@@ -77,18 +89,42 @@ mod tests {
         let set = || Ok(TargetName::StatefulSet("db".to_owned()));
         assert_eq!("db".parse(), any("db"));
         assert_eq!("my-db.v1".parse(), any("my-db.v1"));
-        for text in ["sts/db", "statefulset/db", "StatefulSet/db", "statefulsets/db", "statefulset.apps/db"] {
+        for text in [
+            "sts/db",
+            "statefulset/db",
+            "StatefulSet/db",
+            "statefulsets/db",
+            "statefulset.apps/db",
+        ] {
             assert_eq!(text.parse(), set(), "{text}");
         }
         for text in ["mariadb/db", "mariadbs.k8s.mariadb.com/db"] {
-            assert_eq!(text.parse(), Ok(TargetName::MariaDb("db".to_owned())), "{text}");
+            assert_eq!(
+                text.parse(),
+                Ok(TargetName::MariaDb("db".to_owned())),
+                "{text}"
+            );
         }
     }
 
     #[test]
     fn anything_else_is_one_sentence() {
         let long = "a".repeat(254);
-        for text in ["", "/", "sts/", "Db", "db_1", "-db", "db-", "db..x", "db/", "deploy/db", "pod/db-0", "sts/db/x", &long] {
+        for text in [
+            "",
+            "/",
+            "sts/",
+            "Db",
+            "db_1",
+            "-db",
+            "db-",
+            "db..x",
+            "db/",
+            "deploy/db",
+            "pod/db-0",
+            "sts/db/x",
+            &long,
+        ] {
             assert!(text.parse::<TargetName>().is_err(), "{text}");
         }
     }

@@ -49,19 +49,33 @@ impl Topology {
     #[must_use]
     pub fn of(seen: &Snapshot) -> Self {
         let answers = answers(seen);
-        let unresponsive: BTreeSet<Ordinal> =
-            seen.members.keys().filter(|ordinal| !answers.contains_key(ordinal)).copied().collect();
+        let unresponsive: BTreeSet<Ordinal> = seen
+            .members
+            .keys()
+            .filter(|ordinal| !answers.contains_key(ordinal))
+            .copied()
+            .collect();
         let dumps = |server: &&Server| server.replicas_connected > 0;
 
         if answers.values().any(|server| server.galera.is_some()) {
             Self::Galera
         } else if answers.values().any(|server| !server.channels.is_empty()) {
-            Self::Replication { primary: primary(seen, &answers) }
-        } else if unresponsive.iter().any(|ordinal| was_galera(&seen.members[ordinal])) {
+            Self::Replication {
+                primary: primary(seen, &answers),
+            }
+        } else if unresponsive
+            .iter()
+            .any(|ordinal| was_galera(&seen.members[ordinal]))
+        {
             Self::Galera
         } else if (!unresponsive.is_empty() || answers.len() == 1) && answers.values().any(dumps) {
-            let primaries = answers.iter().filter(|(_, server)| dumps(server)).map(|(ordinal, _)| *ordinal);
-            Self::Replication { primary: one_or_several(primaries.collect()) }
+            let primaries = answers
+                .iter()
+                .filter(|(_, server)| dumps(server))
+                .map(|(ordinal, _)| *ordinal);
+            Self::Replication {
+                primary: one_or_several(primaries.collect()),
+            }
         } else if answers.is_empty() && !unresponsive.is_empty() && is_meant_for_galera(seen) {
             Self::Galera
         } else if !unresponsive.is_empty() || answers.is_empty() {
@@ -80,13 +94,17 @@ pub fn ring(seen: &Snapshot) -> Vec<Ordinal> {
     let answers = answers(seen);
     let next = |ordinal: &Ordinal| {
         let channels = answers.get(ordinal)?.channels.iter();
-        channels.map(|channel| source_of(seen, *ordinal, channel)).find_map(|source| match source {
-            Source::Pod(source) => Some(source),
-            Source::Outside { .. } | Source::Unclear => None,
-        })
+        channels
+            .map(|channel| source_of(seen, *ordinal, channel))
+            .find_map(|source| match source {
+                Source::Pod(source) => Some(source),
+                Source::Outside { .. } | Source::Unclear => None,
+            })
     };
     let circle = |first: &Ordinal| {
-        let chain: Vec<Ordinal> = std::iter::successors(Some(*first), next).take(answers.len() + 1).collect();
+        let chain: Vec<Ordinal> = std::iter::successors(Some(*first), next)
+            .take(answers.len() + 1)
+            .collect();
         let end = chain.iter().skip(1).position(|ordinal| ordinal == first)?;
         Some(chain[..=end].to_vec())
     };
@@ -94,37 +112,74 @@ pub fn ring(seen: &Snapshot) -> Vec<Ordinal> {
 }
 
 fn answers(seen: &Snapshot) -> BTreeMap<Ordinal, &Server> {
-    seen.members.iter().filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?))).collect()
+    seen.members
+        .iter()
+        .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
+        .collect()
 }
 
 /// Whether this is probably Galera, while no server runs and no file can be read: by the object of the operator, or by signs in the pod
 /// template.
 fn is_meant_for_galera(seen: &Snapshot) -> bool {
-    let down = |member: &Member| matches!(member.server, Fact::Unknown(Why::NotRunning(_))) && member.files.known().is_err();
+    let down = |member: &Member| {
+        matches!(member.server, Fact::Unknown(Why::NotRunning(_))) && member.files.known().is_err()
+    };
     let nothing_known = seen.members.values().all(down);
     let objects = &seen.objects;
-    let told = objects.manager.view().map(|view| view.spec.mode == ClusterMode::Galera);
+    let told = objects
+        .manager
+        .view()
+        .map(|view| view.spec.mode == ClusterMode::Galera);
     nothing_known && told.unwrap_or(!objects.stateful_set.layout.galera_signs.is_empty())
 }
 
 /// Whether a server that does not respond ran with Galera, which leaves a state file in every data directory that it has opened.
 fn was_galera(member: &Member) -> bool {
-    member.files.known().is_ok_and(|disk| disk.grastate != StateFile::Absent)
+    member
+        .files
+        .known()
+        .is_ok_and(|disk| disk.grastate != StateFile::Absent)
 }
 
 fn primary(seen: &Snapshot, answers: &BTreeMap<Ordinal, &Server>) -> Primary {
     let sources: BTreeMap<Ordinal, Vec<Source>> = answers
         .iter()
-        .map(|(ordinal, server)| (*ordinal, server.channels.iter().map(|channel| source_of(seen, *ordinal, channel)).collect()))
+        .map(|(ordinal, server)| {
+            (
+                *ordinal,
+                server
+                    .channels
+                    .iter()
+                    .map(|channel| source_of(seen, *ordinal, channel))
+                    .collect(),
+            )
+        })
         .collect();
-    let ends: BTreeSet<Source> = sources.keys().flat_map(|ordinal| ends(*ordinal, &sources)).collect();
+    let ends: BTreeSet<Source> = sources
+        .keys()
+        .flat_map(|ordinal| ends(*ordinal, &sources))
+        .collect();
     if ends.contains(&Source::Unclear) {
         return Primary::Unclear;
     }
-    let pods: BTreeSet<Ordinal> =
-        ends.iter().filter_map(|end| if let Source::Pod(ordinal) = end { Some(*ordinal) } else { None }).collect();
-    match ends.iter().find(|end| matches!(end, Source::Outside { .. })) {
-        Some(Source::Outside { host, port }) if pods.is_empty() => Primary::Outside { host: host.clone(), port: *port },
+    let pods: BTreeSet<Ordinal> = ends
+        .iter()
+        .filter_map(|end| {
+            if let Source::Pod(ordinal) = end {
+                Some(*ordinal)
+            } else {
+                None
+            }
+        })
+        .collect();
+    match ends
+        .iter()
+        .find(|end| matches!(end, Source::Outside { .. }))
+    {
+        Some(Source::Outside { host, port }) if pods.is_empty() => Primary::Outside {
+            host: host.clone(),
+            port: *port,
+        },
         _ => one_or_several(pods),
     }
 }
@@ -142,8 +197,11 @@ fn ends(replica: Ordinal, sources: &BTreeMap<Ordinal, Vec<Source>>) -> BTreeSet<
     let mut ends = BTreeSet::new();
     let mut next: Vec<&Source> = sources[&replica].iter().collect();
     while let Some(source) = next.pop() {
-        let further =
-            if let Source::Pod(ordinal) = source { sources.get(ordinal).filter(|further| !further.is_empty()) } else { None };
+        let further = if let Source::Pod(ordinal) = source {
+            sources.get(ordinal).filter(|further| !further.is_empty())
+        } else {
+            None
+        };
         match further {
             None => {
                 ends.insert(source.clone());
@@ -165,12 +223,14 @@ fn ends(replica: Ordinal, sources: &BTreeMap<Ordinal, Vec<Source>>) -> BTreeSet<
 mod tests {
     use super::*;
     use crate::model::testing::{
-        channel, files_of, fixture, galera, healthy_galera, healthy_replication, server, server_of, silence, single, snapshot,
-        split_brain,
+        channel, files_of, fixture, galera, healthy_galera, healthy_replication, server, server_of,
+        silence, single, snapshot, split_brain,
     };
 
     fn unknown(unresponsive: &[u32]) -> Topology {
-        Topology::Unknown { unresponsive: unresponsive.iter().copied().map(Ordinal).collect() }
+        Topology::Unknown {
+            unresponsive: unresponsive.iter().copied().map(Ordinal).collect(),
+        }
     }
 
     fn replication(primary: Primary) -> Topology {
@@ -178,14 +238,19 @@ mod tests {
     }
 
     fn several(ordinals: &[u32]) -> Topology {
-        replication(Primary::Several(ordinals.iter().copied().map(Ordinal).collect()))
+        replication(Primary::Several(
+            ordinals.iter().copied().map(Ordinal).collect(),
+        ))
     }
 
     /// Servers 0, 1 … each replicating from these ordinals.
     fn chain(sources: &[&[u32]]) -> Snapshot {
         snapshot((0..).zip(sources).map(|(ordinal, sources)| {
             let mut server = server(ordinal);
-            server.channels = sources.iter().map(|source| channel(*source, "0-10-7")).collect();
+            server.channels = sources
+                .iter()
+                .map(|source| channel(*source, "0-10-7"))
+                .collect();
             server
         }))
     }
@@ -197,12 +262,32 @@ mod tests {
             ("healthy galera", healthy_galera(), Topology::Galera),
             ("split brain", split_brain(), Topology::Galera),
             ("zombie", zombies, Topology::Galera),
-            ("replication", healthy_replication(), replication(Primary::Pod(Ordinal(0)))),
+            (
+                "replication",
+                healthy_replication(),
+                replication(Primary::Pod(Ordinal(0))),
+            ),
             ("single", single(), Topology::Single),
-            ("no replication", chain(&[&[], &[], &[]]), Topology::Independent),
-            ("chain", chain(&[&[1], &[2], &[]]), replication(Primary::Pod(Ordinal(2)))),
-            ("the old primary returned without replicas", chain(&[&[], &[], &[1]]), replication(Primary::Pod(Ordinal(1)))),
-            ("two primaries", chain(&[&[], &[], &[0], &[1]]), several(&[0, 1])),
+            (
+                "no replication",
+                chain(&[&[], &[], &[]]),
+                Topology::Independent,
+            ),
+            (
+                "chain",
+                chain(&[&[1], &[2], &[]]),
+                replication(Primary::Pod(Ordinal(2))),
+            ),
+            (
+                "the old primary returned without replicas",
+                chain(&[&[], &[], &[1]]),
+                replication(Primary::Pod(Ordinal(1))),
+            ),
+            (
+                "two primaries",
+                chain(&[&[], &[], &[0], &[1]]),
+                several(&[0, 1]),
+            ),
             ("circle", chain(&[&[1], &[0], &[0]]), several(&[0, 1])),
             ("scaled to 0", snapshot([]), unknown(&[])),
         ] {
@@ -213,13 +298,38 @@ mod tests {
     #[test]
     fn a_member_that_does_not_respond_still_counts() {
         for (name, mut seen, unresponsive, expected) in [
-            ("one of three galera members", healthy_galera(), &[1][..], Topology::Galera),
-            ("the primary", healthy_replication(), &[0], replication(Primary::Pod(Ordinal(0)))),
-            ("the replicas", healthy_replication(), &[1, 2], replication(Primary::Pod(Ordinal(0)))),
-            ("all of replication", healthy_replication(), &[0, 1, 2], unknown(&[0, 1, 2])),
+            (
+                "one of three galera members",
+                healthy_galera(),
+                &[1][..],
+                Topology::Galera,
+            ),
+            (
+                "the primary",
+                healthy_replication(),
+                &[0],
+                replication(Primary::Pod(Ordinal(0))),
+            ),
+            (
+                "the replicas",
+                healthy_replication(),
+                &[1, 2],
+                replication(Primary::Pod(Ordinal(0))),
+            ),
+            (
+                "all of replication",
+                healthy_replication(),
+                &[0, 1, 2],
+                unknown(&[0, 1, 2]),
+            ),
             ("the only one", single(), &[0], unknown(&[0])),
             ("one of two", chain(&[&[], &[]]), &[1], unknown(&[1])),
-            ("all of galera, by their files", healthy_galera(), &[0, 1, 2], Topology::Galera),
+            (
+                "all of galera, by their files",
+                healthy_galera(),
+                &[0, 1, 2],
+                Topology::Galera,
+            ),
         ] {
             for ordinal in unresponsive {
                 silence(&mut seen, *ordinal);
@@ -239,7 +349,12 @@ mod tests {
 
     #[test]
     fn a_ring_is_listed_in_the_order_of_replication() {
-        let told = |sources| ring(&chain(sources)).into_iter().map(|ordinal| ordinal.0).collect::<Vec<_>>();
+        let told = |sources| {
+            ring(&chain(sources))
+                .into_iter()
+                .map(|ordinal| ordinal.0)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(told(&[&[2], &[0], &[1]]), [0, 2, 1]);
         assert_eq!(told(&[&[], &[2], &[1]]), [1, 2]);
         assert!(told(&[&[], &[0], &[1]]).is_empty());

@@ -36,20 +36,44 @@ impl Transfer {
     /// Every transfer that is seen on at least one side, by joiner.
     #[must_use]
     pub fn all(seen: &Snapshot, groups: &Groups) -> Vec<Self> {
-        let on = |side: TransferSide| seen.members.keys().copied().filter(move |ordinal| copying(seen, *ordinal, side).is_some());
-        let joiners: BTreeSet<Ordinal> = groups.joiners(seen).into_iter().chain(on(TransferSide::Joiner)).collect();
-        let donors: BTreeSet<Ordinal> = donors(seen).into_iter().chain(on(TransferSide::Donor)).collect();
-        let gives_to = |donor: Ordinal| seen.ordinal_at(copying(seen, donor, TransferSide::Donor)?.peer.as_deref()?);
+        let on = |side: TransferSide| {
+            seen.members
+                .keys()
+                .copied()
+                .filter(move |ordinal| copying(seen, *ordinal, side).is_some())
+        };
+        let joiners: BTreeSet<Ordinal> = groups
+            .joiners(seen)
+            .into_iter()
+            .chain(on(TransferSide::Joiner))
+            .collect();
+        let donors: BTreeSet<Ordinal> = donors(seen)
+            .into_iter()
+            .chain(on(TransferSide::Donor))
+            .collect();
+        let gives_to = |donor: Ordinal| {
+            seen.ordinal_at(copying(seen, donor, TransferSide::Donor)?.peer.as_deref()?)
+        };
         let donor_of = |joiner: Ordinal| {
-            let told = donors.iter().copied().find(|donor| gives_to(*donor) == Some(joiner));
-            let only =
-                donors.first().copied().filter(|donor| donors.len() == 1 && joiners.len() == 1 && gives_to(*donor).is_none());
+            let told = donors
+                .iter()
+                .copied()
+                .find(|donor| gives_to(*donor) == Some(joiner));
+            let only = donors.first().copied().filter(|donor| {
+                donors.len() == 1 && joiners.len() == 1 && gives_to(*donor).is_none()
+            });
             told.or(only)
         };
-        let found = joiners.iter().map(|joiner| Self::between(seen, Some(*joiner), donor_of(*joiner)));
+        let found = joiners
+            .iter()
+            .map(|joiner| Self::between(seen, Some(*joiner), donor_of(*joiner)));
         let mut found: Vec<Self> = found.collect();
         let known: BTreeSet<Ordinal> = found.iter().filter_map(|transfer| transfer.donor).collect();
-        found.extend(donors.difference(&known).map(|donor| Self::between(seen, None, Some(*donor))));
+        found.extend(
+            donors
+                .difference(&known)
+                .map(|donor| Self::between(seen, None, Some(*donor))),
+        );
         found
     }
 
@@ -76,7 +100,12 @@ impl Transfer {
     /// The remaining bytes.
     #[must_use]
     pub fn missing(&self) -> Option<u64> {
-        Some(self.total.known().ok()?.saturating_sub(*self.received.known().ok()?))
+        Some(
+            self.total
+                .known()
+                .ok()?
+                .saturating_sub(*self.received.known().ok()?),
+        )
     }
 
     /// Seconds until everything is copied at this rate. The joiner then has to prepare the copy, which takes more time. `None`:
@@ -88,18 +117,34 @@ impl Transfer {
 }
 
 fn copying(seen: &Snapshot, ordinal: Ordinal, side: TransferSide) -> Option<&Copying> {
-    seen.members.get(&ordinal)?.files.known().ok()?.copying.as_ref().filter(|copying| copying.side == side)
+    seen.members
+        .get(&ordinal)?
+        .files
+        .known()
+        .ok()?
+        .copying
+        .as_ref()
+        .filter(|copying| copying.side == side)
 }
 
-fn bytes(seen: &Snapshot, ordinal: Option<Ordinal>, copying: Option<&Copying>, absent: &str) -> Fact<u64> {
+fn bytes(
+    seen: &Snapshot,
+    ordinal: Option<Ordinal>,
+    copying: Option<&Copying>,
+    absent: &str,
+) -> Fact<u64> {
     let why = |text: &str| Why::Failed(text.to_owned());
-    let Some(member) = ordinal.and_then(|ordinal| seen.members.get(&ordinal)) else { return Fact::Unknown(why(absent)) };
+    let Some(member) = ordinal.and_then(|ordinal| seen.members.get(&ordinal)) else {
+        return Fact::Unknown(why(absent));
+    };
     match (&member.files, copying) {
         (Fact::Unknown(why), _) => Fact::Unknown(why.clone()),
         (_, None) => Fact::Unknown(why("no script of a state transfer runs in the container")),
-        (_, Some(copying)) => {
-            Fact::from(copying.bytes.ok_or_else(|| why("the files of the data directory could not be counted in time")))
-        }
+        (_, Some(copying)) => Fact::from(
+            copying
+                .bytes
+                .ok_or_else(|| why("the files of the data directory could not be counted in time")),
+        ),
     }
 }
 
@@ -113,7 +158,10 @@ impl fmt::Display for Bytes {
             return write!(f, "{} B", self.0);
         }
         let units = ["KiB", "MiB", "GiB", "TiB"];
-        let unit = (1..units.len()).rev().find(|unit| self.0 >> (10 * (unit + 1)) > 0).unwrap_or(0);
+        let unit = (1..units.len())
+            .rev()
+            .find(|unit| self.0 >> (10 * (unit + 1)) > 0)
+            .unwrap_or(0);
         let tenths = (u128::from(self.0) * 10) >> (10 * (unit + 1));
         // One decimal where there is one digit before it, and none for KiB.
         if tenths < 100 && unit > 0 {
@@ -129,9 +177,21 @@ mod tests {
     use super::*;
     use crate::model::testing::{files_of, healthy_galera};
 
-    fn copies(seen: &mut Snapshot, ordinal: u32, side: TransferSide, peer: Option<&str>, seconds: u64, mib: u64) {
-        files_of(seen, ordinal).copying =
-            Some(Copying { side, method: "rsync".to_owned(), seconds, peer: peer.map(str::to_owned), bytes: Some(mib << 20) });
+    fn copies(
+        seen: &mut Snapshot,
+        ordinal: u32,
+        side: TransferSide,
+        peer: Option<&str>,
+        seconds: u64,
+        mib: u64,
+    ) {
+        files_of(seen, ordinal).copying = Some(Copying {
+            side,
+            method: "rsync".to_owned(),
+            seconds,
+            peer: peer.map(str::to_owned),
+            bytes: Some(mib << 20),
+        });
     }
 
     #[test]
@@ -139,13 +199,24 @@ mod tests {
         let mut seen = healthy_galera();
         copies(&mut seen, 0, TransferSide::Donor, Some("db-2.db"), 20, 2000);
         copies(&mut seen, 2, TransferSide::Joiner, None, 25, 400);
-        let [transfer] = &Transfer::all(&seen, &Groups::of(&seen))[..] else { panic!("one transfer") };
-        assert_eq!((transfer.joiner, transfer.donor), (Some(Ordinal(2)), Some(Ordinal(0))));
-        assert_eq!((transfer.running, transfer.pace(), transfer.left()), (Some(20), Some(20 << 20), Some(80)));
+        let [transfer] = &Transfer::all(&seen, &Groups::of(&seen))[..] else {
+            panic!("one transfer")
+        };
+        assert_eq!(
+            (transfer.joiner, transfer.donor),
+            (Some(Ordinal(2)), Some(Ordinal(0)))
+        );
+        assert_eq!(
+            (transfer.running, transfer.pace(), transfer.left()),
+            (Some(20), Some(20 << 20), Some(80))
+        );
         // In its first seconds the rate is not meaningful.
         copies(&mut seen, 0, TransferSide::Donor, Some("db-2.db"), 9, 2000);
         let transfer = &Transfer::all(&seen, &Groups::of(&seen))[0];
-        assert_eq!((transfer.pace(), transfer.left(), transfer.missing()), (None, None, Some(1600 << 20)));
+        assert_eq!(
+            (transfer.pace(), transfer.left(), transfer.missing()),
+            (None, None, Some(1600 << 20))
+        );
     }
 
     #[test]
@@ -154,10 +225,20 @@ mod tests {
         copies(&mut seen, 2, TransferSide::Joiner, None, 25, 400);
         seen.members.get_mut(&Ordinal(0)).unwrap().files = Fact::Unknown(Why::NotAsked);
         let transfer = &Transfer::all(&seen, &Groups::of(&seen))[0];
-        assert_eq!((transfer.donor, transfer.missing(), transfer.left()), (None, None, None));
+        assert_eq!(
+            (transfer.donor, transfer.missing(), transfer.left()),
+            (None, None, None)
+        );
         assert_eq!(transfer.running, Some(25), "since the joiner waits");
         let mut alone = healthy_galera();
-        copies(&mut alone, 0, TransferSide::Donor, Some("10.9.9.9"), 20, 2000);
+        copies(
+            &mut alone,
+            0,
+            TransferSide::Donor,
+            Some("10.9.9.9"),
+            20,
+            2000,
+        );
         let transfer = &Transfer::all(&alone, &Groups::of(&alone))[0];
         assert_eq!((transfer.joiner, transfer.donor), (None, Some(Ordinal(0))));
     }
@@ -170,8 +251,14 @@ mod tests {
         copies(&mut seen, 2, TransferSide::Joiner, None, 25, 1);
         let found = Transfer::all(&seen, &Groups::of(&seen));
         assert_eq!(
-            found.iter().map(|one| (one.joiner, one.donor)).collect::<Vec<_>>(),
-            [(Some(Ordinal(1)), Some(Ordinal(0))), (Some(Ordinal(2)), None)]
+            found
+                .iter()
+                .map(|one| (one.joiner, one.donor))
+                .collect::<Vec<_>>(),
+            [
+                (Some(Ordinal(1)), Some(Ordinal(0))),
+                (Some(Ordinal(2)), None)
+            ]
         );
     }
 

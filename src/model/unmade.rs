@@ -22,6 +22,9 @@ impl Unmade {
     /// The cluster it would be.
     #[must_use]
     pub fn target(&self) -> Target {
-        Target { namespace: self.view.namespace.clone(), name: self.view.name.clone() }
+        Target {
+            namespace: self.view.namespace.clone(),
+            name: self.view.name.clone(),
+        }
     }
 }

@@ -42,7 +42,10 @@ impl Version {
     #[must_use]
     pub fn lts_between(from: &Self, to: &Self) -> Vec<String> {
         let (from, to) = ((from.major, from.minor), (to.major, to.minor));
-        LTS.iter().filter(|series| from < **series && **series < to).map(|(major, minor)| format!("{major}.{minor}")).collect()
+        LTS.iter()
+            .filter(|series| from < **series && **series < to)
+            .map(|(major, minor)| format!("{major}.{minor}"))
+            .collect()
     }
 
     /// Whether a replica that is upgraded to it forgets its `MASTER_USE_GTID` (MDEV-39788, fixed in 12.3.3).
@@ -90,10 +93,22 @@ impl FromStr for Version {
         let text = text.trim();
         // Until 11.0 the handshake put 5.5.5- in front, for replicas that took 10 for older than 5.
         let version = text.strip_prefix("5.5.5-").unwrap_or(text);
-        let end = version.find(|letter: char| letter != '.' && !letter.is_ascii_digit()).unwrap_or(version.len());
+        let end = version
+            .find(|letter: char| letter != '.' && !letter.is_ascii_digit())
+            .unwrap_or(version.len());
         let mut numbers = version[..end].split('.').map(str::parse);
-        match (numbers.next(), numbers.next(), numbers.next(), numbers.next()) {
-            (Some(Ok(major)), Some(Ok(minor)), Some(Ok(patch)), None) => Ok(Self { major, minor, patch, text: text.to_owned() }),
+        match (
+            numbers.next(),
+            numbers.next(),
+            numbers.next(),
+            numbers.next(),
+        ) {
+            (Some(Ok(major)), Some(Ok(minor)), Some(Ok(patch)), None) => Ok(Self {
+                major,
+                minor,
+                patch,
+                text: text.to_owned(),
+            }),
             _ => Err(format!("`{text}` is no server version")),
         }
     }
@@ -123,16 +138,41 @@ mod tests {
             ("10.11.19-MariaDB-deb12-log", "10.11.19", "10.11", true),
             ("10.11.19-MariaDB-0+deb12u1-log", "10.11.19", "10.11", true),
             ("11.8.6-MariaDB", "11.8.6", "11.8", true),
-            ("11.8.6-MariaDB-0+deb13u1 from Debian-log", "11.8.6", "11.8", true),
-            ("5.5.5-10.6.21-MariaDB-1:10.6.21+maria~ubu2204", "10.6.21", "10.6", true),
+            (
+                "11.8.6-MariaDB-0+deb13u1 from Debian-log",
+                "11.8.6",
+                "11.8",
+                true,
+            ),
+            (
+                "5.5.5-10.6.21-MariaDB-1:10.6.21+maria~ubu2204",
+                "10.6.21",
+                "10.6",
+                true,
+            ),
             ("11.2.2-MariaDB\n", "11.2.2", "11.2", false),
             ("12.1.2", "12.1.2", "12.1", false),
         ] {
             let version: Version = text.parse().unwrap();
-            assert_eq!((version.to_string().as_str(), version.series().as_str(), version.is_lts()), (shown, series, lts));
+            assert_eq!(
+                (
+                    version.to_string().as_str(),
+                    version.series().as_str(),
+                    version.is_lts()
+                ),
+                (shown, series, lts)
+            );
             assert_eq!(version.text, text.trim());
         }
-        for text in ["", "MariaDB", "10.11", "10.11.x", "10..11.2", "10.11.4.5", "99999999999.1.1"] {
+        for text in [
+            "",
+            "MariaDB",
+            "10.11",
+            "10.11.x",
+            "10..11.2",
+            "10.11.4.5",
+            "99999999999.1.1",
+        ] {
             assert!(text.parse::<Version>().is_err(), "{text}");
         }
     }
@@ -148,7 +188,11 @@ mod tests {
             ("11.8.6", "10.11.18", vec![]),
             ("11.2.2", "11.4.3", vec![]),
         ] {
-            assert_eq!(Version::lts_between(&version(from), &version(to)), between, "{from} to {to}");
+            assert_eq!(
+                Version::lts_between(&version(from), &version(to)),
+                between,
+                "{from} to {to}"
+            );
         }
     }
 
@@ -163,6 +207,9 @@ mod tests {
     #[test]
     fn the_whole_text_is_what_is_kept() {
         let version: Version = "10.11.19-MariaDB-log".parse().unwrap();
-        assert_eq!(serde_json::to_string(&version).unwrap(), r#""10.11.19-MariaDB-log""#);
+        assert_eq!(
+            serde_json::to_string(&version).unwrap(),
+            r#""10.11.19-MariaDB-log""#
+        );
     }
 }

@@ -41,10 +41,10 @@ impl Volume {
     pub fn reclaim_policy(&self, policies: &Fact<BTreeMap<String, String>>) -> Fact<String> {
         match (&self.volume, policies.known()) {
             (None, _) => Fact::Unknown(Why::Failed("it has no volume".to_owned())),
-            (Some(name), Ok(policies)) => policies
-                .get(name)
-                .cloned()
-                .map_or_else(|| Fact::Unknown(Why::Failed(format!("there is no PersistentVolume {name}"))), Fact::Known),
+            (Some(name), Ok(policies)) => policies.get(name).cloned().map_or_else(
+                || Fact::Unknown(Why::Failed(format!("there is no PersistentVolume {name}"))),
+                Fact::Known,
+            ),
             (Some(_), Err(why)) => Fact::Unknown(why.clone()),
         }
     }
@@ -52,14 +52,18 @@ impl Volume {
     /// Whether Kubernetes reports that it is being expanded.
     #[must_use]
     pub fn grows(&self) -> bool {
-        self.conditions.iter().any(|condition| matches!(condition.as_str(), "Resizing" | "FileSystemResizePending"))
+        self.conditions
+            .iter()
+            .any(|condition| matches!(condition.as_str(), "Resizing" | "FileSystemResizePending"))
     }
 
     /// Why an expansion cannot succeed any more: the storage does not support the size. After other errors, Kubernetes tries
     /// again.
     #[must_use]
     pub fn cannot_grow(&self) -> Option<&str> {
-        self.resize.as_deref().filter(|status| status.ends_with("Infeasible"))
+        self.resize
+            .as_deref()
+            .filter(|status| status.ends_with("Infeasible"))
     }
 }
 
@@ -132,14 +136,20 @@ impl Holds {
                 unknown("its server did not stop cleanly: gvwstate.dat is still there")
             }
             StateFile::Parsed(state) => match state.seqno {
-                Some(seqno) => Self::At { uuid: state.uuid, seqno, alone: files.was_alone() },
+                Some(seqno) => Self::At {
+                    uuid: state.uuid,
+                    seqno,
+                    alone: files.was_alone(),
+                },
                 None => unknown("its server did not stop cleanly: grastate.dat says seqno -1"),
             },
             StateFile::Empty => unknown("its grastate.dat is empty: a first SST never completed"),
-            StateFile::Malformed { problem, .. } => Self::Unknown(format!("its grastate.dat is unreadable: {problem}")),
-            StateFile::Absent if files.logs_in_innodb => {
-                unknown("its binary log is stored in InnoDB, and no file of a stopped server shows where that ends")
+            StateFile::Malformed { problem, .. } => {
+                Self::Unknown(format!("its grastate.dat is unreadable: {problem}"))
             }
+            StateFile::Absent if files.logs_in_innodb => unknown(
+                "its binary log is stored in InnoDB, and no file of a stopped server shows where that ends",
+            ),
             StateFile::Absent if files.logged.is_empty() => unknown(
                 "it has no grastate.dat, and no binary log that was closed: its server did not stop cleanly, or logs elsewhere",
             ),

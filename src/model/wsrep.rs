@@ -147,7 +147,10 @@ impl WsrepStatus {
                 None | Some("") => None,
                 Some(_) => Some(read.uuid("wsrep_gcomm_uuid")?),
             },
-            evs_state: variables.get("wsrep_evs_state").filter(|state| !state.is_empty()).cloned(),
+            evs_state: variables
+                .get("wsrep_evs_state")
+                .filter(|state| !state.is_empty())
+                .cloned(),
             recv_queue: read.number("wsrep_local_recv_queue")?,
             appliers: read.optional("wsrep_applier_thread_count")?,
             recv_queue_avg: read.number("wsrep_local_recv_queue_avg")?,
@@ -169,29 +172,47 @@ impl WsrepStatus {
 /// Reads `wsrep_provider_options`: `a = b; c = d; `.
 #[must_use]
 pub fn parse_options(text: &str) -> BTreeMap<String, String> {
-    let pair = |option: &str| option.split_once('=').map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()));
+    let pair = |option: &str| {
+        option
+            .split_once('=')
+            .map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned()))
+    };
     text.split(';').filter_map(pair).collect()
 }
 
 /// `a:3306,b:3306,` has three elements, the last that of an arbitrator; nothing at all has none.
 fn addresses(text: &str) -> Vec<String> {
-    if text.is_empty() { Vec::new() } else { text.split(',').map(|address| address.trim().to_owned()).collect() }
+    if text.is_empty() {
+        Vec::new()
+    } else {
+        text.split(',')
+            .map(|address| address.trim().to_owned())
+            .collect()
+    }
 }
 
 struct Variables<'a>(&'a BTreeMap<String, String>);
 
 impl Variables<'_> {
     fn text(&self, name: &str) -> Result<&str, String> {
-        self.0.get(name).map(String::as_str).ok_or_else(|| format!("the server's status has no {name}"))
+        self.0
+            .get(name)
+            .map(String::as_str)
+            .ok_or_else(|| format!("the server's status has no {name}"))
     }
 
     fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, String> {
         let text = self.text(name)?;
-        text.parse().map_err(|_| format!("{name} is `{text}`, not a number"))
+        text.parse()
+            .map_err(|_| format!("{name} is `{text}`, not a number"))
     }
 
     fn optional<T: std::str::FromStr>(&self, name: &str) -> Result<Option<T>, String> {
-        if self.0.contains_key(name) { self.number(name).map(Some) } else { Ok(None) }
+        if self.0.contains_key(name) {
+            self.number(name).map(Some)
+        } else {
+            Ok(None)
+        }
     }
 
     fn switch(&self, name: &str) -> Result<bool, String> {
@@ -237,7 +258,9 @@ mod tests {
                 connected: true,
                 cluster_size: 3,
                 cluster_weight: Some(3),
-                incoming_addresses: ["127.0.0.11:3306", "127.0.0.12:3306", "127.0.0.13:3306"].map(str::to_owned).to_vec(),
+                incoming_addresses: ["127.0.0.11:3306", "127.0.0.12:3306", "127.0.0.13:3306"]
+                    .map(str::to_owned)
+                    .to_vec(),
                 conf_id: Some(3),
                 cluster_state_uuid: uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170"),
                 local_state_uuid: uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170"),
@@ -248,7 +271,13 @@ mod tests {
                 appliers: Some(1),
                 recv_queue_avg: 0.2,
                 send_queue: 0,
-                flow_control: FlowControl { paused_ns: 0, paused_fraction: 0.0, sent: 0, received: 0, active: false },
+                flow_control: FlowControl {
+                    paused_ns: 0,
+                    paused_fraction: 0.0,
+                    sent: 0,
+                    received: 0,
+                    active: false
+                },
                 cached_downto: Some(1),
                 desync_count: Some(0),
                 provider_version: "4.23(rXXXX)".to_owned(),
@@ -261,16 +290,58 @@ mod tests {
         use ClusterStatus::{Disconnected, NonPrimary, Primary};
         use LocalState::{DonorDesynced, Initialized, Synced};
         for (fixture, cluster_status, local_state, conf_id, last_committed) in [
-            (fixture!("galera-11.8/healthy-n1-status.tsv"), Primary, Synced, Some(6), Some(20553)),
-            (fixture!("galera-10.11/desynced-n3-status.tsv"), Primary, DonorDesynced, Some(7), Some(15)),
-            (fixture!("galera-10.11/e4-pc-recovery-zero-uuid-n1-status.tsv"), Primary, Synced, Some(0), Some(0)),
-            (fixture!("galera-10.11/nonprimary-1of3-n2-status.tsv"), NonPrimary, Initialized, None, Some(33)),
-            (fixture!("galera-10.11/zombie-disconnected-n1-status.tsv"), Disconnected, Initialized, None, Some(6)),
-            (fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"), Disconnected, LocalState::Inconsistent, None, None),
+            (
+                fixture!("galera-11.8/healthy-n1-status.tsv"),
+                Primary,
+                Synced,
+                Some(6),
+                Some(20553),
+            ),
+            (
+                fixture!("galera-10.11/desynced-n3-status.tsv"),
+                Primary,
+                DonorDesynced,
+                Some(7),
+                Some(15),
+            ),
+            (
+                fixture!("galera-10.11/e4-pc-recovery-zero-uuid-n1-status.tsv"),
+                Primary,
+                Synced,
+                Some(0),
+                Some(0),
+            ),
+            (
+                fixture!("galera-10.11/nonprimary-1of3-n2-status.tsv"),
+                NonPrimary,
+                Initialized,
+                None,
+                Some(33),
+            ),
+            (
+                fixture!("galera-10.11/zombie-disconnected-n1-status.tsv"),
+                Disconnected,
+                Initialized,
+                None,
+                Some(6),
+            ),
+            (
+                fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"),
+                Disconnected,
+                LocalState::Inconsistent,
+                None,
+                None,
+            ),
         ] {
             let read = status(fixture);
-            assert_eq!((read.cluster_status, read.local_state), (cluster_status, local_state));
-            assert_eq!((read.conf_id, read.last_committed), (conf_id, last_committed));
+            assert_eq!(
+                (read.cluster_status, read.local_state),
+                (cluster_status, local_state)
+            );
+            assert_eq!(
+                (read.conf_id, read.last_committed),
+                (conf_id, last_committed)
+            );
         }
     }
 
@@ -284,43 +355,82 @@ mod tests {
 
     #[test]
     fn an_empty_uuid_is_nil_and_a_server_without_a_group_has_no_gcomm_uuid() {
-        let reformed = status(fixture!("galera-10.11/e4-pc-recovery-zero-uuid-n1-status.tsv"));
+        let reformed = status(fixture!(
+            "galera-10.11/e4-pc-recovery-zero-uuid-n1-status.tsv"
+        ));
         assert!(reformed.cluster_state_uuid.is_nil() && reformed.local_state_uuid.is_nil());
         let zombie = status(fixture!("galera-10.11/zombie-disconnected-n1-status.tsv"));
-        assert_eq!((zombie.gcomm_uuid, zombie.evs_state, zombie.cluster_weight), (None, None, None));
+        assert_eq!(
+            (zombie.gcomm_uuid, zombie.evs_state, zombie.cluster_weight),
+            (None, None, None)
+        );
         assert!(zombie.incoming_addresses.is_empty());
         let with_arbitrator = status(fixture!("galera-10.11/two-nodes-plus-garbd-n1-status.tsv"));
-        assert_eq!(with_arbitrator.incoming_addresses, ["127.0.0.11:3306", "127.0.0.12:3306", ""]);
+        assert_eq!(
+            with_arbitrator.incoming_addresses,
+            ["127.0.0.11:3306", "127.0.0.12:3306", ""]
+        );
     }
 
     #[test]
     fn what_is_missing_or_odd_is_named() {
         let mut all = variables(fixture!("galera-10.11/healthy-n1-status.tsv"));
         all.insert("wsrep_cluster_conf_id".to_owned(), "-1".to_owned());
-        all.insert("wsrep_incoming_addresses".to_owned(), "AUTO,AUTO".to_owned());
+        all.insert(
+            "wsrep_incoming_addresses".to_owned(),
+            "AUTO,AUTO".to_owned(),
+        );
         all.insert("wsrep_local_state".to_owned(), "7".to_owned());
         let read = WsrepStatus::from_variables(&all).unwrap();
-        assert_eq!((read.conf_id, read.local_state), (None, LocalState::Other("7".to_owned())));
+        assert_eq!(
+            (read.conf_id, read.local_state),
+            (None, LocalState::Other("7".to_owned()))
+        );
         assert_eq!(read.incoming_addresses, ["AUTO", "AUTO"]);
         for (name, value, problem) in [
-            ("wsrep_ready", Some("MAYBE"), "wsrep_ready is `MAYBE`, neither on nor off"),
-            ("wsrep_cluster_size", Some("three"), "wsrep_cluster_size is `three`, not a number"),
-            ("wsrep_cluster_state_uuid", Some("2ec8"), "wsrep_cluster_state_uuid: `2ec8` is no UUID"),
-            ("wsrep_last_committed", Some("x"), "wsrep_last_committed: `x` is no seqno"),
-            ("wsrep_cluster_status", None, "the server's status has no wsrep_cluster_status"),
+            (
+                "wsrep_ready",
+                Some("MAYBE"),
+                "wsrep_ready is `MAYBE`, neither on nor off",
+            ),
+            (
+                "wsrep_cluster_size",
+                Some("three"),
+                "wsrep_cluster_size is `three`, not a number",
+            ),
+            (
+                "wsrep_cluster_state_uuid",
+                Some("2ec8"),
+                "wsrep_cluster_state_uuid: `2ec8` is no UUID",
+            ),
+            (
+                "wsrep_last_committed",
+                Some("x"),
+                "wsrep_last_committed: `x` is no seqno",
+            ),
+            (
+                "wsrep_cluster_status",
+                None,
+                "the server's status has no wsrep_cluster_status",
+            ),
         ] {
             let mut damaged = all.clone();
             match value {
                 Some(value) => damaged.insert(name.to_owned(), value.to_owned()),
                 None => damaged.remove(name),
             };
-            assert_eq!(WsrepStatus::from_variables(&damaged), Err(problem.to_owned()));
+            assert_eq!(
+                WsrepStatus::from_variables(&damaged),
+                Err(problem.to_owned())
+            );
         }
     }
 
     #[test]
     fn provider_options_are_read_with_empty_values() {
-        let options = parse_options(&variables(fixture!("galera-10.11/healthy-n1-variables.tsv"))["wsrep_provider_options"]);
+        let options = parse_options(
+            &variables(fixture!("galera-10.11/healthy-n1-variables.tsv"))["wsrep_provider_options"],
+        );
         assert_eq!(options["pc.weight"], "1");
         assert_eq!(options["gcache.size"], "32M");
         assert_eq!(options["gmcast.mcast_addr"], "");

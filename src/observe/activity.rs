@@ -33,12 +33,15 @@ const LONG: &str = "SELECT ID, USER, TIME, SUBSTRING_INDEX(LTRIM(INFO), ' ', 2) 
 ///
 /// # Errors
 /// [`Denied`].
-pub async fn long_statements(connection: &mut Connection, pod: &str) -> Result<Vec<String>, Denied> {
+pub async fn long_statements(
+    connection: &mut Connection,
+    pod: &str,
+) -> Result<Vec<String>, Denied> {
     let rows = connection.tell(LONG).await?;
     let told = |row: &Vec<Value>| match row.as_slice() {
-        [Some(id), Some(user), Some(time), Some(words)] => {
-            Some(format!("connection {id} of {pod} ({user}): `{words} …` has been running for {time} s"))
-        }
+        [Some(id), Some(user), Some(time), Some(words)] => Some(format!(
+            "connection {id} of {pod} ({user}): `{words} …` has been running for {time} s"
+        )),
         _ => None,
     };
     Ok(rows.iter().filter_map(told).collect())
@@ -48,7 +51,12 @@ pub async fn long_statements(connection: &mut Connection, pod: &str) -> Result<V
 pub async fn activity(api: &Api, pod: &PodRef, limit: Duration) -> Fact<Activity> {
     // Each of two tests for a lock may wait for a second.
     let limit = limit + Duration::from_secs(2);
-    within(limit, async { read(api, pod).await.map_or_else(|denied| Fact::Unknown(denied.into()), Fact::Known) }).await
+    within(limit, async {
+        read(api, pod)
+            .await
+            .map_or_else(|denied| Fact::Unknown(denied.into()), Fact::Known)
+    })
+    .await
 }
 
 async fn read(api: &Api, pod: &PodRef) -> Result<Activity, Denied> {
@@ -57,33 +65,69 @@ async fn read(api: &Api, pod: &PodRef) -> Result<Activity, Denied> {
     let mut blockers = long_statements(&mut connection, &pod.name).await?;
     if blockers.is_empty() {
         let locked = locked_table(&mut connection).await?;
-        blockers.extend(locked.map(|table| format!("table {table} of {}: a client holds a write lock (LOCK TABLES)", pod.name)));
+        blockers.extend(locked.map(|table| {
+            format!(
+                "table {table} of {}: a client holds a write lock (LOCK TABLES)",
+                pod.name
+            )
+        }));
     }
-    let mut texts =
-        async |query| Ok::<Vec<String>, Denied>(connection.tell(query).await?.into_iter().flatten().flatten().collect());
+    let mut texts = async |query| {
+        Ok::<Vec<String>, Denied>(
+            connection
+                .tell(query)
+                .await?
+                .into_iter()
+                .flatten()
+                .flatten()
+                .collect(),
+        )
+    };
     let (transactions, mut backups) = (texts(TRANSACTIONS).await?, texts(DUMPS).await?);
     // With `event_scheduler=DISABLED`, the query is an error and no event runs.
     let is_disabled = texts("SELECT @@GLOBAL.event_scheduler").await? == ["DISABLED"];
-    let events = if is_disabled { Vec::new() } else { texts(EVENTS).await? };
+    let events = if is_disabled {
+        Vec::new()
+    } else {
+        texts(EVENTS).await?
+    };
     // Only one session can be in a backup stage. The first stage blocks no client, and ends with this connection. Some
     // versions of Galera desync a member for it.
-    let is_galera = texts("SHOW GLOBAL VARIABLES LIKE 'wsrep_on'").await?.contains(&"ON".to_owned());
+    let is_galera = texts("SHOW GLOBAL VARIABLES LIKE 'wsrep_on'")
+        .await?
+        .contains(&"ON".to_owned());
     let mut backups_unknown = None;
     if !is_galera {
         match waits_for_lock(&mut connection, "BACKUP STAGE START").await? {
-            Ok(waits) => backups.extend(waits.then(|| "mariadb-backup or a snapshot (BACKUP STAGE)".to_owned())),
+            Ok(waits) => backups
+                .extend(waits.then(|| "mariadb-backup or a snapshot (BACKUP STAGE)".to_owned())),
             Err(error) => backups_unknown = Some(error),
         }
     }
     connection.end();
-    Ok(Activity { blockers, transactions, backups, backups_unknown, events })
+    Ok(Activity {
+        blockers,
+        transactions,
+        backups,
+        backups_unknown,
+        events,
+    })
 }
 
 /// The first table that cannot be read because of a lock. Without a plugin, the server has no list of such locks.
 async fn locked_table(connection: &mut Connection) -> Result<Option<String>, Denied> {
-    for row in connection.tell("SHOW OPEN TABLES WHERE In_use > 0").await?.iter().take(MAX_TABLES) {
-        let [Some(database), Some(table), ..] = &row[..] else { continue };
-        let name = [database, table].map(|part| format!("`{}`", part.replace('`', "``"))).join(".");
+    for row in connection
+        .tell("SHOW OPEN TABLES WHERE In_use > 0")
+        .await?
+        .iter()
+        .take(MAX_TABLES)
+    {
+        let [Some(database), Some(table), ..] = &row[..] else {
+            continue;
+        };
+        let name = [database, table]
+            .map(|part| format!("`{}`", part.replace('`', "``")))
+            .join(".");
         if waits_for_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await? == Ok(true) {
             return Ok(Some(name));
         }
@@ -92,10 +136,17 @@ async fn locked_table(connection: &mut Connection) -> Result<Option<String>, Den
 }
 
 /// The inner error is any other one of the server, such as a missing privilege.
-async fn waits_for_lock(connection: &mut Connection, statement: &str) -> Result<Result<bool, String>, Denied> {
+async fn waits_for_lock(
+    connection: &mut Connection,
+    statement: &str,
+) -> Result<Result<bool, String>, Denied> {
     match connection.tell(statement).await {
         Ok(_) => Ok(Ok(false)),
-        Err(Denied::Refused(error)) if error.starts_with(LOCKED) || error.starts_with(STAGE_FAILED) => Ok(Ok(true)),
+        Err(Denied::Refused(error))
+            if error.starts_with(LOCKED) || error.starts_with(STAGE_FAILED) =>
+        {
+            Ok(Ok(true))
+        }
         Err(Denied::Refused(error)) => Ok(Err(error)),
         Err(denied) => Err(denied),
     }

@@ -14,11 +14,27 @@ use crate::model::snapshot::{Member, Objects, Snapshot};
 /// others, the reason why they cannot be checked is known.
 #[must_use]
 pub fn snapshot(set: StatefulSet, pods: Vec<Pod>, taken: Timestamp) -> Snapshot {
-    let mut by_ordinal: BTreeMap<Ordinal, Pod> =
-        pods.into_iter().filter_map(|pod| Some((Ordinal::of_pod(&set.name, &pod.name)?, pod))).collect();
-    let ordinals: Vec<Ordinal> = set.wanted().chain(by_ordinal.keys().copied().filter(|ordinal| !set.wants(*ordinal))).collect();
-    let members = ordinals.into_iter().map(|ordinal| (ordinal, member(&set, ordinal, by_ordinal.remove(&ordinal)))).collect();
-    let target = Target { namespace: set.namespace.clone(), name: set.name.clone() };
+    let mut by_ordinal: BTreeMap<Ordinal, Pod> = pods
+        .into_iter()
+        .filter_map(|pod| Some((Ordinal::of_pod(&set.name, &pod.name)?, pod)))
+        .collect();
+    let ordinals: Vec<Ordinal> = set
+        .wanted()
+        .chain(
+            by_ordinal
+                .keys()
+                .copied()
+                .filter(|ordinal| !set.wants(*ordinal)),
+        )
+        .collect();
+    let members = ordinals
+        .into_iter()
+        .map(|ordinal| (ordinal, member(&set, ordinal, by_ordinal.remove(&ordinal))))
+        .collect();
+    let target = Target {
+        namespace: set.namespace.clone(),
+        name: set.name.clone(),
+    };
     Snapshot {
         taken,
         target,
@@ -44,26 +60,44 @@ pub(super) fn member(set: &StatefulSet, ordinal: Ordinal, pod: Option<Pod>) -> M
         None => Why::NotRunning(format!("there is no pod {}", ordinal.pod(&set.name))),
         Some(pod) => not_running(set, pod).map_or(Why::NotAsked, Why::NotRunning),
     };
-    Member { pod, server: Fact::Unknown(why.clone()), files: Fact::Unknown(why) }
+    Member {
+        pod,
+        server: Fact::Unknown(why.clone()),
+        files: Fact::Unknown(why),
+    }
 }
 
 /// Why the database container of a pod cannot be checked. `None`: it runs.
 fn not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
     if pod.node.is_none() {
-        let why = pod.unscheduled.as_deref().unwrap_or("the scheduler has not chosen a node yet");
+        let why = pod
+            .unscheduled
+            .as_deref()
+            .unwrap_or("the scheduler has not chosen a node yet");
         return Some(format!("the pod is not on any node: {why}"));
     }
     let name = &set.layout.container;
-    let Some(container) = pod.containers.iter().find(|container| container.name == *name) else {
+    let Some(container) = pod
+        .containers
+        .iter()
+        .find(|container| container.name == *name)
+    else {
         return Some(format!("the node has not reported container {name} yet"));
     };
     match &container.state {
         ContainerState::Running { .. } => None,
-        ContainerState::Waiting { reason, message } if message.is_empty() => Some(format!("container {name} waits: {reason}")),
-        ContainerState::Waiting { reason, message } => Some(format!("container {name} waits: {reason} ({message})")),
-        ContainerState::Terminated(end) => {
-            Some(format!("container {name} has ended: {} (exit code {})", end.reason, end.exit_code))
+        ContainerState::Waiting { reason, message } if message.is_empty() => {
+            Some(format!("container {name} waits: {reason}"))
         }
-        ContainerState::Unreported => Some(format!("the node has not reported the state of container {name} yet")),
+        ContainerState::Waiting { reason, message } => {
+            Some(format!("container {name} waits: {reason} ({message})"))
+        }
+        ContainerState::Terminated(end) => Some(format!(
+            "container {name} has ended: {} (exit code {})",
+            end.reason, end.exit_code
+        )),
+        ContainerState::Unreported => Some(format!(
+            "the node has not reported the state of container {name} yet"
+        )),
     }
 }

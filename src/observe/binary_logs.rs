@@ -29,12 +29,18 @@ pub async fn every_binary_log(api: &Api, seen: &mut Snapshot, depth: Depth) {
 async fn read_starts(api: &Api, seen: &mut Snapshot, depth: Depth, is_wanted: fn(&Server) -> bool) {
     let set = &seen.objects.stateful_set;
     let reads = seen.members.iter_mut().map(async |(ordinal, member)| {
-        let Fact::Known(server) = &mut member.server else { return };
+        let Fact::Known(server) = &mut member.server else {
+            return;
+        };
         if !server.binlog.enabled || !is_wanted(server) || server.binlog.start.is_some() {
             return;
         }
         let (pod, applied) = (PodRef::of(set, *ordinal), server.gtid.applied());
-        let read = async { start(api, &pod, applied).await.map_or_else(|denied| Fact::Unknown(denied.into()), Fact::Known) };
+        let read = async {
+            start(api, &pod, applied)
+                .await
+                .map_or_else(|denied| Fact::Unknown(denied.into()), Fact::Known)
+        };
         server.binlog.start = Some(within(depth.pod_timeout, read).await);
     });
     join_all(reads).await;
@@ -45,9 +51,21 @@ async fn start(api: &Api, pod: &PodRef, applied: GtidList) -> Result<LogStart, D
     let mut connection = Connection::reading(api, pod).await?;
     connection.tell(PLAIN).await?;
     let mut start = None;
-    for file in connection.tell("SHOW BINARY LOGS").await?.iter().filter_map(|row| row.first()?.as_deref()) {
-        let events = connection.rows(&format!("SHOW BINLOG EVENTS IN {} LIMIT {FIRST_EVENTS}", literal(file))).await?;
-        start = events.iter().find_map(|row| LogStart::of_event(row.get("Event_type")?.as_ref()?, row.get("Info")?.as_ref()?));
+    for file in connection
+        .tell("SHOW BINARY LOGS")
+        .await?
+        .iter()
+        .filter_map(|row| row.first()?.as_deref())
+    {
+        let events = connection
+            .rows(&format!(
+                "SHOW BINLOG EVENTS IN {} LIMIT {FIRST_EVENTS}",
+                literal(file)
+            ))
+            .await?;
+        start = events.iter().find_map(|row| {
+            LogStart::of_event(row.get("Event_type")?.as_ref()?, row.get("Info")?.as_ref()?)
+        });
         if start.is_some() {
             break;
         }
@@ -58,8 +76,14 @@ async fn start(api: &Api, pod: &PodRef, applied: GtidList) -> Result<LogStart, D
 
 /// The same, only if it decides whether a server has transactions that a primary lacks.
 pub(super) async fn if_in_doubt(api: &Api, seen: &mut Snapshot, depth: Depth) {
-    let servers = || seen.members.values().filter_map(|member| member.server.known().ok());
-    if servers().any(|primary| primary.channels.is_empty() && servers().any(|other| other.needs_log_start(primary))) {
+    let servers = || {
+        seen.members
+            .values()
+            .filter_map(|member| member.server.known().ok())
+    };
+    if servers().any(|primary| {
+        primary.channels.is_empty() && servers().any(|other| other.needs_log_start(primary))
+    }) {
         binary_logs(api, seen, depth).await;
     }
 }

@@ -15,17 +15,36 @@ use super::members::{observe_members, take};
 ///
 /// # Errors
 /// It cannot be read.
-pub async fn bootstrap_node(api: &Api, seen: &mut Snapshot, ordinal: Ordinal, name: &str, depth: Depth) -> Result<(), Failure> {
-    if seen.members.get(&ordinal).is_some_and(|member| member.pod.is_some()) {
+pub async fn bootstrap_node(
+    api: &Api,
+    seen: &mut Snapshot,
+    ordinal: Ordinal,
+    name: &str,
+    depth: Depth,
+) -> Result<(), Failure> {
+    if seen
+        .members
+        .get(&ordinal)
+        .is_some_and(|member| member.pod.is_some())
+    {
         return Ok(());
     }
-    let Some(pod) = get_pod(api, &seen.target.namespace, name).await? else { return Ok(()) };
+    let Some(pod) = get_pod(api, &seen.target.namespace, name).await? else {
+        return Ok(());
+    };
     let member = assemble::member(&seen.objects.stateful_set, ordinal, Some(pod));
-    let mut alone = Snapshot { members: [(ordinal, member)].into(), ..seen.clone() };
+    let mut alone = Snapshot {
+        members: [(ordinal, member)].into(),
+        ..seen.clone()
+    };
     let samples = observe_members(api, &alone, depth, None).await;
     take(&mut alone, samples);
     seen.members.append(&mut alone.members);
-    for (_, member) in seen.members.iter_mut().filter(|(known, _)| **known == ordinal) {
+    for (_, member) in seen
+        .members
+        .iter_mut()
+        .filter(|(known, _)| **known == ordinal)
+    {
         if member.server == Fact::Unknown(Why::NotAsked) {
             member.server = Fact::Unknown(Why::Failed("it was not queried".to_owned()));
         }

@@ -61,7 +61,12 @@ impl Reader {
             // Every query waits until the member has applied what all had committed before.
             connection.tell("SET SESSION wsrep_sync_wait = 1").await?;
         }
-        Ok(Self { pod: pod.name.clone(), connection, is_galera, behind: None })
+        Ok(Self {
+            pod: pod.name.clone(),
+            connection,
+            is_galera,
+            behind: None,
+        })
     }
 
     async fn rows(&mut self, query: &str) -> Result<Rows, String> {
@@ -76,10 +81,17 @@ impl Reader {
             return Ok(None);
         }
         let rows = self.rows("SELECT @@GLOBAL.gtid_current_pos").await?;
-        let position = rows.into_iter().next().and_then(|row| row.into_iter().next()?).filter(|position| !position.is_empty());
-        position
-            .map(Some)
-            .ok_or_else(|| format!("{} has no GTID position, so it is not known when a replica has caught up", self.pod))
+        let position = rows
+            .into_iter()
+            .next()
+            .and_then(|row| row.into_iter().next()?)
+            .filter(|position| !position.is_empty());
+        position.map(Some).ok_or_else(|| {
+            format!(
+                "{} has no GTID position, so it is not known when a replica has caught up",
+                self.pod
+            )
+        })
     }
 
     /// A result that is not older than `position`.
@@ -88,9 +100,16 @@ impl Reader {
             return Err(why.clone());
         }
         if let Some(position) = position {
-            let waited = self.rows(&format!("SELECT MASTER_GTID_WAIT('{position}', {CATCHES_UP})")).await?;
+            let waited = self
+                .rows(&format!(
+                    "SELECT MASTER_GTID_WAIT('{position}', {CATCHES_UP})"
+                ))
+                .await?;
             if waited.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
-                let why = format!("{} has not applied {position} within {CATCHES_UP} s", self.pod);
+                let why = format!(
+                    "{} has not applied {position} within {CATCHES_UP} s",
+                    self.pod
+                );
                 self.behind = Some(why.clone());
                 return Err(why);
             }
@@ -103,29 +122,61 @@ impl Reader {
     /// # Errors
     /// They cannot be listed.
     pub async fn tables(&mut self) -> Result<Vec<Table>, String> {
-        let (names, all, keys) = (self.rows(TABLES).await?, self.rows(COLUMNS).await?, self.rows(KEYS).await?);
+        let (names, all, keys) = (
+            self.rows(TABLES).await?,
+            self.rows(COLUMNS).await?,
+            self.rows(KEYS).await?,
+        );
         let mut columns: BTreeMap<Name, Vec<(TableColumn, Option<Form>)>> = BTreeMap::new();
         for row in all {
             let [Some(database), Some(table), Some(name), Some(kind), set] = fields(row)? else {
                 return Err(UNREADABLE.to_owned());
             };
-            let column = TableColumn { name, is_large: is_large(&kind) };
-            columns.entry((database, table)).or_default().push((column, Form::of(&kind, set.as_deref())));
+            let column = TableColumn {
+                name,
+                is_large: is_large(&kind),
+            };
+            columns
+                .entry((database, table))
+                .or_default()
+                .push((column, Form::of(&kind, set.as_deref())));
         }
         let mut primary: BTreeMap<Name, Vec<String>> = BTreeMap::new();
         for row in keys {
-            let [Some(database), Some(table), Some(name)] = fields(row)? else { return Err(UNREADABLE.to_owned()) };
+            let [Some(database), Some(table), Some(name)] = fields(row)? else {
+                return Err(UNREADABLE.to_owned());
+            };
             primary.entry((database, table)).or_default().push(name);
         }
         let table = |row: Vec<Option<String>>| {
-            let [Some(database), Some(name)] = fields(row)? else { return Err(UNREADABLE.to_owned()) };
+            let [Some(database), Some(name)] = fields(row)? else {
+                return Err(UNREADABLE.to_owned());
+            };
             let id = (database, name);
             let columns = columns.get(&id).cloned().unwrap_or_default();
-            let form = |name: &String| columns.iter().find(|(column, _)| column.name == *name)?.1.clone();
+            let form = |name: &String| {
+                columns
+                    .iter()
+                    .find(|(column, _)| column.name == *name)?
+                    .1
+                    .clone()
+            };
             let key = primary.get(&id).into_iter().flatten();
-            let key = key.map(|name| Some(KeyColumn { name: name.clone(), form: form(name)? })).collect::<Option<Vec<_>>>();
+            let key = key
+                .map(|name| {
+                    Some(KeyColumn {
+                        name: name.clone(),
+                        form: form(name)?,
+                    })
+                })
+                .collect::<Option<Vec<_>>>();
             let columns = columns.iter().map(|(column, _)| column.clone()).collect();
-            Ok(Table { database: id.0, name: id.1, columns, key: key.unwrap_or_default() })
+            Ok(Table {
+                database: id.0,
+                name: id.1,
+                columns,
+                key: key.unwrap_or_default(),
+            })
         };
         names.into_iter().map(table).collect()
     }
@@ -145,7 +196,11 @@ enum Settled {
 }
 
 /// Compares the result of `query`, until it is certain whether it is the same.
-async fn settle(reference: &mut Reader, other: &mut Reader, query: &str) -> Result<Settled, String> {
+async fn settle(
+    reference: &mut Reader,
+    other: &mut Reader,
+    query: &str,
+) -> Result<Settled, String> {
     let mut seen = None;
     for _ in 0..TRIES {
         let first = reference.rows(query).await?;
@@ -170,7 +225,12 @@ async fn settle(reference: &mut Reader, other: &mut Reader, query: &str) -> Resu
 }
 
 /// Compares one table. `told`: how many rows were read so far.
-pub async fn compare(reference: &mut Reader, others: &mut [Reader], table: &Table, mut told: impl FnMut(u64)) -> ComparedTable {
+pub async fn compare(
+    reference: &mut Reader,
+    others: &mut [Reader],
+    table: &Table,
+    mut told: impl FnMut(u64),
+) -> ComparedTable {
     let mut members: Vec<Sameness> = others.iter().map(|_| Sameness::Same).collect();
     let (mut rows, mut after, mut size) = (0, None, ROWS.0);
     loop {
@@ -179,7 +239,10 @@ pub async fn compare(reference: &mut Reader, others: &mut [Reader], table: &Tabl
         let (count, to) = match read {
             Ok(read) => read,
             Err(why) => {
-                for member in members.iter_mut().filter(|member| **member == Sameness::Same) {
+                for member in members
+                    .iter_mut()
+                    .filter(|member| **member == Sameness::Same)
+                {
                     *member = Sameness::Unknown(why.clone());
                 }
                 break;
@@ -192,12 +255,25 @@ pub async fn compare(reference: &mut Reader, others: &mut [Reader], table: &Tabl
             break;
         }
         after = to;
-        size = if took > QUICK { (size / 2).max(ROWS.0 / 10) } else { (size * 2).min(ROWS.1) };
+        size = if took > QUICK {
+            (size / 2).max(ROWS.0 / 10)
+        } else {
+            (size * 2).min(ROWS.1)
+        };
         // Half of the time belongs to the clients.
         sleep(took).await;
     }
-    let members = others.iter().map(|other| other.pod.clone()).zip(members).collect();
-    ComparedTable { database: table.database.clone(), name: table.name.clone(), rows, members }
+    let members = others
+        .iter()
+        .map(|other| other.pod.clone())
+        .zip(members)
+        .collect();
+    ComparedTable {
+        database: table.database.clone(),
+        name: table.name.clone(),
+        rows,
+        members,
+    }
 }
 
 /// Compares the rows after one key. Returns how many there are, and the last key; `None`: these were the last rows.
@@ -209,12 +285,27 @@ async fn part(
     after: Option<Vec<String>>,
     size: u64,
 ) -> Result<(u64, Option<Vec<String>>), String> {
-    let to = if table.key.is_empty() { None } else { reference.rows(&table.border(after.as_ref(), size)).await?.pop() };
-    let range = KeyRange { after, to: to.and_then(|row| row.into_iter().collect()) };
+    let to = if table.key.is_empty() {
+        None
+    } else {
+        reference
+            .rows(&table.border(after.as_ref(), size))
+            .await?
+            .pop()
+    };
+    let range = KeyRange {
+        after,
+        to: to.and_then(|row| row.into_iter().collect()),
+    };
     let sum = table.sum(&range);
     let first = reference.rows(&sum).await?;
     let position = reference.position().await?;
-    let found = join_all(others.iter_mut().map(|other| other.rows_at(position.as_deref(), &sum))).await;
+    let found = join_all(
+        others
+            .iter_mut()
+            .map(|other| other.rows_at(position.as_deref(), &sum)),
+    )
+    .await;
     for ((other, member), found) in others.iter_mut().zip(members.iter_mut()).zip(found) {
         let is_decided = match member {
             Sameness::Same => false,
@@ -236,7 +327,9 @@ async fn part(
             (Err(_), _) => {}
         }
     }
-    let count = first.first().and_then(|row| row.first()?.as_deref()?.parse().ok());
+    let count = first
+        .first()
+        .and_then(|row| row.first()?.as_deref()?.parse().ok());
     Ok((count.ok_or("the number of rows is not readable")?, range.to))
 }
 
@@ -250,24 +343,37 @@ async fn differences(
     if table.key.is_empty() {
         return Ok(match settle(reference, other, &table.sum(range)).await? {
             Settled::Same => Vec::new(),
-            Settled::Different(..) => vec![Difference { key: None, kind: DifferenceKind::OtherValues }],
+            Settled::Different(..) => vec![Difference {
+                key: None,
+                kind: DifferenceKind::OtherValues,
+            }],
         });
     }
     let rows = table.rows(range);
     let ours: BTreeSet<_> = reference.rows(&rows).await?.into_iter().collect();
     let position = reference.position().await?;
-    let theirs: BTreeSet<_> = other.rows_at(position.as_deref(), &rows).await?.into_iter().collect();
-    let keys: BTreeSet<Vec<String>> =
-        ours.symmetric_difference(&theirs).filter_map(|row| row.iter().skip(1).cloned().collect::<Option<_>>()).collect();
+    let theirs: BTreeSet<_> = other
+        .rows_at(position.as_deref(), &rows)
+        .await?
+        .into_iter()
+        .collect();
+    let keys: BTreeSet<Vec<String>> = ours
+        .symmetric_difference(&theirs)
+        .filter_map(|row| row.iter().skip(1).cloned().collect::<Option<_>>())
+        .collect();
     let mut found = Vec::new();
     for key in keys {
-        if let Settled::Different(ours, theirs) = settle(reference, other, &table.one(&key)).await? {
+        if let Settled::Different(ours, theirs) = settle(reference, other, &table.one(&key)).await?
+        {
             let kind = match (ours.is_empty(), theirs.is_empty()) {
                 (_, true) => DifferenceKind::Missing,
                 (true, _) => DifferenceKind::Extra,
                 _ => DifferenceKind::OtherValues,
             };
-            found.push(Difference { key: Some(table.readable(&key)), kind });
+            found.push(Difference {
+                key: Some(table.readable(&key)),
+                kind,
+            });
         }
         // More of them add no information.
         if found.len() > NAMED {

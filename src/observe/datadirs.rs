@@ -43,11 +43,19 @@ pub async fn datadirs(api: &Api, target: &Target, depth: Depth) -> Result<Snapsh
         claims.retain(|claim| set.ordinal_of_claim(&claim.name).is_some());
         claims
     });
-    let claimed = claims.known().into_iter().flatten().filter_map(|claim| set.ordinal_of_claim(&claim.name));
+    let claimed = claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter_map(|claim| set.ordinal_of_claim(&claim.name));
     let ordinals: BTreeSet<Ordinal> = claimed.chain(seen.members.keys().copied()).collect();
     for ordinal in with_gaps(&ordinals, set.start) {
         let why = Why::NotRunning(format!("there is no pod {}", ordinal.pod(&set.name)));
-        let unseen = Member { pod: None, server: Fact::Unknown(why.clone()), files: Fact::Unknown(why) };
+        let unseen = Member {
+            pod: None,
+            server: Fact::Unknown(why.clone()),
+            files: Fact::Unknown(why),
+        };
         seen.members.entry(ordinal).or_insert(unseen);
     }
     seen.objects.claims = claims;
@@ -56,7 +64,9 @@ pub async fn datadirs(api: &Api, target: &Target, depth: Depth) -> Result<Snapsh
 
 /// Includes ordinals between the others: the volume of such a member is gone, and a StatefulSet scaled to 0 does not show it otherwise.
 fn with_gaps(ordinals: &BTreeSet<Ordinal>, start: u32) -> BTreeSet<Ordinal> {
-    let Some(last) = ordinals.last() else { return BTreeSet::new() };
+    let Some(last) = ordinals.last() else {
+        return BTreeSet::new();
+    };
     let gaps = (start..last.0).take(MOST_MEMBERS).map(Ordinal);
     gaps.chain(ordinals.iter().copied()).collect()
 }
@@ -69,20 +79,43 @@ pub async fn homes(
     limit: Duration,
 ) -> BTreeMap<String, Node> {
     let set = &seen.objects.stateful_set;
-    let wanted: BTreeSet<String> = ordinals.flat_map(|ordinal| set.claims_of(ordinal)).collect();
-    let claims = seen.objects.claims.known().into_iter().flatten().filter(|claim| wanted.contains(&claim.name));
-    let volumes: BTreeMap<&str, &str> =
-        claims.filter_map(|claim| Some((claim.volume.as_deref()?, claim.name.as_str()))).collect();
+    let wanted: BTreeSet<String> = ordinals
+        .flat_map(|ordinal| set.claims_of(ordinal))
+        .collect();
+    let claims = seen
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter(|claim| wanted.contains(&claim.name));
+    let volumes: BTreeMap<&str, &str> = claims
+        .filter_map(|claim| Some((claim.volume.as_deref()?, claim.name.as_str())))
+        .collect();
     let found = async {
-        let local = get_local_volumes(api, volumes.keys().copied()).await.known().ok().cloned().unwrap_or_default();
-        let alone = local.iter().filter_map(|volume| match volume.nodes.as_slice() {
-            [node] => Some((volumes[volume.name.as_str()].to_owned(), node.as_str())),
-            _ => None,
-        });
+        let local = get_local_volumes(api, volumes.keys().copied())
+            .await
+            .known()
+            .ok()
+            .cloned()
+            .unwrap_or_default();
+        let alone = local
+            .iter()
+            .filter_map(|volume| match volume.nodes.as_slice() {
+                [node] => Some((volumes[volume.name.as_str()].to_owned(), node.as_str())),
+                _ => None,
+            });
         let by_claim: BTreeMap<String, &str> = alone.collect();
         let names: BTreeSet<&str> = by_claim.values().copied().collect();
-        let nodes = get_nodes(api, names).await.known().ok().cloned().unwrap_or_default();
-        let home = |(claim, name): (String, &str)| Some((claim, nodes.iter().find(|node| node.name == name)?.clone()));
+        let nodes = get_nodes(api, names)
+            .await
+            .known()
+            .ok()
+            .cloned()
+            .unwrap_or_default();
+        let home = |(claim, name): (String, &str)| {
+            Some((claim, nodes.iter().find(|node| node.name == name)?.clone()))
+        };
         by_claim.into_iter().filter_map(home).collect()
     };
     timeout(limit, found).await.unwrap_or_default()
@@ -92,23 +125,41 @@ pub async fn homes(
 pub async fn catch(api: &Api, seen: &mut Snapshot, depth: Depth, window: Duration) {
     let until = Instant::now() + window;
     let layout = &seen.objects.stateful_set.layout;
-    let script = script_with(layout, Observations::Once, api.password().map(Password::reveal));
+    let script = script_with(
+        layout,
+        Observations::Once,
+        api.password().map(Password::reveal),
+    );
     loop {
-        let waiting: Vec<Ordinal> =
-            seen.members.iter().filter(|(_, member)| crashes(seen, member)).map(|(ordinal, _)| *ordinal).collect();
-        let (Some(first), Some(last)) = (waiting.first(), waiting.last()) else { return };
+        let waiting: Vec<Ordinal> = seen
+            .members
+            .iter()
+            .filter(|(_, member)| crashes(seen, member))
+            .map(|(ordinal, _)| *ordinal)
+            .collect();
+        let (Some(first), Some(last)) = (waiting.first(), waiting.last()) else {
+            return;
+        };
         if Instant::now() >= until {
             return;
         }
         sleep(PAUSE).await;
-        let which = Pods::Ordinals { set: &seen.target.name, ordinals: first.0..last.0.saturating_add(1) };
+        let which = Pods::Ordinals {
+            set: &seen.target.name,
+            ordinals: first.0..last.0.saturating_add(1),
+        };
         // If they cannot be listed now, the next attempt may succeed.
-        let Ok(listed) = list_pods(api, Scope::Namespace(&seen.target.namespace), &which).await else { continue };
+        let Ok(listed) = list_pods(api, Scope::Namespace(&seen.target.namespace), &which).await
+        else {
+            continue;
+        };
         let pods = pods_of(&seen.objects.stateful_set, listed.into_values().flatten());
         let now = assemble::snapshot(seen.objects.stateful_set.clone(), pods, depth.clock.now());
-        let alive = waiting
-            .iter()
-            .filter(|ordinal| now.members.get(ordinal).is_some_and(|member| member.files == Fact::Unknown(Why::NotAsked)));
+        let alive = waiting.iter().filter(|ordinal| {
+            now.members
+                .get(ordinal)
+                .is_some_and(|member| member.files == Fact::Unknown(Why::NotAsked))
+        });
         let checks = alive.map(|ordinal| {
             let pod = container(seen, *ordinal);
             let script = script.as_bytes();
@@ -116,8 +167,12 @@ pub async fn catch(api: &Api, seen: &mut Snapshot, depth: Depth, window: Duratio
         });
         for (ordinal, sample) in join_all(checks).await {
             // If the container ended during the check, it is checked again.
-            if let (Fact::Known(_), Some(member)) = (&sample.files, seen.members.get_mut(&ordinal)) {
-                member.pod = now.members.get(&ordinal).and_then(|member| member.pod.clone());
+            if let (Fact::Known(_), Some(member)) = (&sample.files, seen.members.get_mut(&ordinal))
+            {
+                member.pod = now
+                    .members
+                    .get(&ordinal)
+                    .and_then(|member| member.pod.clone());
                 (member.server, member.files) = (sample.server, sample.files);
             }
         }
@@ -128,13 +183,20 @@ pub async fn catch(api: &Api, seen: &mut Snapshot, depth: Depth, window: Duratio
 fn crashes(seen: &Snapshot, member: &Member) -> bool {
     let has_run = |pod: &Pod| {
         let name = &seen.objects.stateful_set.layout.container;
-        let database = pod.containers.iter().find(|container| container.name == *name);
+        let database = pod
+            .containers
+            .iter()
+            .find(|container| container.name == *name);
         database.is_some_and(|database| {
-            let waits = matches!(database.state, ContainerState::Waiting { .. } | ContainerState::Terminated(_));
+            let waits = matches!(
+                database.state,
+                ContainerState::Waiting { .. } | ContainerState::Terminated(_)
+            );
             waits && (database.restarts > 0 || database.last_end.is_some())
         })
     };
-    matches!(member.files, Fact::Unknown(Why::NotRunning(_))) && member.pod.as_ref().is_some_and(has_run)
+    matches!(member.files, Fact::Unknown(Why::NotRunning(_)))
+        && member.pod.as_ref().is_some_and(has_run)
 }
 
 fn container(seen: &Snapshot, ordinal: Ordinal) -> PodRef {
@@ -147,14 +209,30 @@ fn container(seen: &Snapshot, ordinal: Ordinal) -> PodRef {
 
 /// The positions that the latest starts of these members recovered themselves, according to their logs. Logs that cannot be read are left
 /// out.
-pub async fn in_logs(api: &Api, seen: &Snapshot, ordinals: impl IntoIterator<Item = Ordinal>) -> BTreeMap<Ordinal, Recovered> {
+pub async fn in_logs(
+    api: &Api,
+    seen: &Snapshot,
+    ordinals: impl IntoIterator<Item = Ordinal>,
+) -> BTreeMap<Ordinal, Recovered> {
     let has_pod = |ordinal: &Ordinal| {
-        seen.members.get(ordinal).and_then(|member| member.pod.as_ref()).is_some_and(|pod| pod.node.is_some())
+        seen.members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref())
+            .is_some_and(|pod| pod.node.is_some())
     };
-    let reads = ordinals.into_iter().filter(has_pod).map(|ordinal| async move {
-        let log = log_end(api, &container(seen, ordinal), LogPart::Latest, LOG_LINES).await;
-        let position = at_rest_in_log(log.known().ok()?)?;
-        Some((ordinal, Recovered { by: RecoveredBy::StartLog, position: Fact::Known(position) }))
-    });
+    let reads = ordinals
+        .into_iter()
+        .filter(has_pod)
+        .map(|ordinal| async move {
+            let log = log_end(api, &container(seen, ordinal), LogPart::Latest, LOG_LINES).await;
+            let position = at_rest_in_log(log.known().ok()?)?;
+            Some((
+                ordinal,
+                Recovered {
+                    by: RecoveredBy::StartLog,
+                    position: Fact::Known(position),
+                },
+            ))
+        });
     join_all(reads).await.into_iter().flatten().collect()
 }

@@ -19,10 +19,13 @@ pub struct Depth {
 }
 
 pub(super) async fn joined<T>(task: JoinHandle<Fact<T>>) -> Fact<T> {
-    task.await.unwrap_or_else(|_| Fact::Unknown(Why::Failed("the request was cancelled".into())))
+    task.await
+        .unwrap_or_else(|_| Fact::Unknown(Why::Failed("the request was cancelled".into())))
 }
 
 /// An optional fact, or the reason for which it is unknown.
 pub async fn within<T>(limit: Duration, asked: impl Future<Output = Fact<T>>) -> Fact<T> {
-    tokio::time::timeout(limit, asked).await.unwrap_or(Fact::Unknown(Why::TimedOut(limit)))
+    tokio::time::timeout(limit, asked)
+        .await
+        .unwrap_or(Fact::Unknown(Why::TimedOut(limit)))
 }

@@ -8,7 +8,8 @@ use tokio::task::JoinHandle;
 use super::depth::{joined, within};
 use crate::api::Api;
 use crate::api::objects::{
-    ByNamespace, OwnScope, Scope, get_nodes, is_about, list_claims, list_endpoint_slices, list_events, list_nodes, list_services,
+    ByNamespace, OwnScope, Scope, get_nodes, is_about, list_claims, list_endpoint_slices,
+    list_events, list_nodes, list_services,
 };
 use crate::model::fact::Fact;
 use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, POD_NAME, Service, StatefulSet};
@@ -57,7 +58,12 @@ impl Extras {
             within(limit, joined(self.slices)),
             within(limit, joined(self.events)),
         );
-        ListedExtras { claims, services, slices, events }
+        ListedExtras {
+            claims,
+            services,
+            slices,
+            events,
+        }
     }
 }
 
@@ -66,24 +72,46 @@ impl ListedExtras {
     pub fn share(&self, snapshot: &mut Snapshot) {
         let namespace = snapshot.target.namespace.clone();
         let set = &snapshot.objects.stateful_set;
-        let pods: BTreeSet<String> = snapshot.members.keys().map(|ordinal| ordinal.pod(&set.name)).collect();
-        let mounted: BTreeSet<&String> =
-            snapshot.members.values().filter_map(|member| member.pod.as_ref()).flat_map(|pod| &pod.claims).collect();
+        let pods: BTreeSet<String> = snapshot
+            .members
+            .keys()
+            .map(|ordinal| ordinal.pod(&set.name))
+            .collect();
+        let mounted: BTreeSet<&String> = snapshot
+            .members
+            .values()
+            .filter_map(|member| member.pod.as_ref())
+            .flat_map(|pod| &pod.claims)
+            .collect();
         // PVCs of pods that are gone, too, and those from which mariadb-operator copies new replicas.
-        let is_temporary =
-            |name: &str| name.strip_prefix(set.name.as_str()).is_some_and(|rest| matches!(rest, "-pb-scaleout" | "-pb-recovery"));
+        let is_temporary = |name: &str| {
+            name.strip_prefix(set.name.as_str())
+                .is_some_and(|rest| matches!(rest, "-pb-scaleout" | "-pb-recovery"))
+        };
         let found_claims = own(&self.claims, &namespace, |claim| {
-            set.ordinal_of_claim(&claim.name).is_some() || mounted.contains(&claim.name) || is_temporary(&claim.name)
+            set.ordinal_of_claim(&claim.name).is_some()
+                || mounted.contains(&claim.name)
+                || is_temporary(&claim.name)
         });
-        let addresses: BTreeMap<&String, &String> = snapshot.members.values().filter_map(address).collect();
+        let addresses: BTreeMap<&String, &String> =
+            snapshot.members.values().filter_map(address).collect();
         let mut slices = own(&self.slices, &namespace, |slice| {
-            slice.endpoints.keys().any(|pod| pods.contains(pod)) || slice.addresses.keys().any(|ip| addresses.contains_key(ip))
+            slice.endpoints.keys().any(|pod| pods.contains(pod))
+                || slice.addresses.keys().any(|ip| addresses.contains_key(ip))
         });
         if let Fact::Known(slices) = &mut slices {
-            slices.iter_mut().for_each(|slice| name_pods(slice, &addresses));
+            slices
+                .iter_mut()
+                .for_each(|slice| name_pods(slice, &addresses));
         }
-        let leads = |service: &Service| slices.known().is_ok_and(|slices| slices.iter().any(|one| one.service == service.name));
-        let services = own(&self.services, &namespace, |service| reaches(service, set) || leads(service));
+        let leads = |service: &Service| {
+            slices
+                .known()
+                .is_ok_and(|slices| slices.iter().any(|one| one.service == service.name))
+        };
+        let services = own(&self.services, &namespace, |service| {
+            reaches(service, set) || leads(service)
+        });
         let events = own(&self.events, &namespace, |event| is_about(event, set));
         let objects = &mut snapshot.objects;
         objects.claims = found_claims;
@@ -113,18 +141,31 @@ fn address(member: &Member) -> Option<(&String, &String)> {
 fn reaches(service: &Service, set: &StatefulSet) -> bool {
     let agrees = |(key, value): (&String, &String)| set.selector.get(key).map(|own| own == value);
     let labels: Vec<bool> = service.selector.iter().filter_map(agrees).collect();
-    let pod = service.selector.get(POD_NAME).and_then(|pod| Ordinal::of_pod(&set.name, pod));
+    let pod = service
+        .selector
+        .get(POD_NAME)
+        .and_then(|pod| Ordinal::of_pod(&set.name, pod));
     service.name == set.service_name
         || service.external_name.is_some()
         || pod.is_some()
         || (!labels.is_empty() && labels.into_iter().all(|same| same))
 }
 
-fn own<T: Clone>(all: &Fact<ByNamespace<T>>, namespace: &str, mine: impl Fn(&T) -> bool) -> Fact<Vec<T>> {
+fn own<T: Clone>(
+    all: &Fact<ByNamespace<T>>,
+    namespace: &str,
+    mine: impl Fn(&T) -> bool,
+) -> Fact<Vec<T>> {
     match all {
-        Fact::Known(found) => {
-            Fact::Known(found.get(namespace).into_iter().flatten().filter(|object| mine(object)).cloned().collect())
-        }
+        Fact::Known(found) => Fact::Known(
+            found
+                .get(namespace)
+                .into_iter()
+                .flatten()
+                .filter(|object| mine(object))
+                .cloned()
+                .collect(),
+        ),
         Fact::Unknown(why) => Fact::Unknown(why.clone()),
     }
 }
@@ -136,7 +177,9 @@ pub async fn nodes(api: &Api, names: Vec<String>, limit: Duration) -> Fact<Vec<N
 
 /// Adds a node on which the cluster may have no pod any more.
 pub async fn add_node(api: &Api, seen: &mut Snapshot, name: &str, limit: Duration) {
-    let Fact::Known(known) = &mut seen.objects.nodes else { return };
+    let Fact::Known(known) = &mut seen.objects.nodes else {
+        return;
+    };
     if known.iter().all(|node| node.name != name) {
         match nodes(api, vec![name.to_owned()], limit).await {
             Fact::Known(found) => known.extend(found),

@@ -47,7 +47,11 @@ impl From<Found> for Fleet {
             Found::Cluster(seen) => (vec![*seen], Vec::new()),
             Found::Unmade(unmade) => (Vec::new(), vec![*unmade]),
         };
-        Self { clusters, unmade, unlisted: None }
+        Self {
+            clusters,
+            unmade,
+            unlisted: None,
+        }
     }
 }
 
@@ -76,7 +80,12 @@ pub async fn fleet(
     // The selector is for labels of StatefulSets, so it excludes objects without one.
     Box::pin(observe_all(
         api,
-        ClusterFilter { scope, selector, unmade: selector.is_none(), journals: true },
+        ClusterFilter {
+            scope,
+            selector,
+            unmade: selector.is_none(),
+            journals: true,
+        },
         depth,
         |_| true,
         each,
@@ -94,8 +103,15 @@ pub async fn clusters(
     depth: Depth,
     are_meant: impl Fn(&Snapshot) -> bool,
 ) -> Result<Vec<Snapshot>, Failure> {
-    let which = ClusterFilter { scope, selector: None, unmade: false, journals: false };
-    Ok(Box::pin(observe_all(api, which, depth, are_meant, |_| ())).await?.clusters)
+    let which = ClusterFilter {
+        scope,
+        selector: None,
+        unmade: false,
+        journals: false,
+    };
+    Ok(Box::pin(observe_all(api, which, depth, are_meant, |_| ()))
+        .await?
+        .clusters)
 }
 
 /// Its future is large: callers box it.
@@ -106,24 +122,42 @@ async fn observe_all(
     are_meant: impl Fn(&Snapshot) -> bool,
     mut each: impl FnMut(&Snapshot),
 ) -> Result<Fleet, Failure> {
-    let ClusterFilter { scope, selector, unmade, journals } = which;
+    let ClusterFilter {
+        scope,
+        selector,
+        unmade,
+        journals,
+    } = which;
     let extras = Extras::ask(api, scope);
     let managers = manager::AskedAll::ask(api, scope, unmade);
-    let needed = try_join(list_stateful_sets(api, scope, selector), list_pods(api, scope, &Pods::OfAnySet));
+    let needed = try_join(
+        list_stateful_sets(api, scope, selector),
+        list_pods(api, scope, &Pods::OfAnySet),
+    );
     let (sets, mut listed) = needed.await?;
     let several = sets.len() > 1;
     let owners = manager::owners(&sets);
     let mut snapshots: Vec<Snapshot> = Vec::with_capacity(sets.len());
     for set in sets {
-        let (own, others) =
-            listed.remove(&set.namespace).unwrap_or_default().into_iter().partition::<Vec<_>, _>(|pod| is_of(&set, pod));
+        let (own, others) = listed
+            .remove(&set.namespace)
+            .unwrap_or_default()
+            .into_iter()
+            .partition::<Vec<_>, _>(|pod| is_of(&set, pod));
         listed.insert(set.namespace.clone(), others);
         let pods = pods_of(&set, own.into_iter());
         snapshots.push(assemble::snapshot(set, pods, depth.clock.now()));
     }
-    let all: BTreeSet<Target> = snapshots.iter().map(|snapshot| snapshot.target.clone()).collect();
+    let all: BTreeSet<Target> = snapshots
+        .iter()
+        .map(|snapshot| snapshot.target.clone())
+        .collect();
     snapshots.retain(are_meant);
-    let nodes: Vec<String> = if several { Vec::new() } else { snapshots.iter().flat_map(nodes_of).collect() };
+    let nodes: Vec<String> = if several {
+        Vec::new()
+    } else {
+        snapshots.iter().flat_map(nodes_of).collect()
+    };
     // In parallel with the execs, for all clusters at once: optional facts delay no pod.
     let beside = async {
         let asked = async {
@@ -134,7 +168,13 @@ async fn observe_all(
             }
         };
         let managers = Box::pin(managers.wait(api, owners, scope, depth.pod_timeout));
-        let journals = async { if journals { Some(Journals::list(api, scope, depth.pod_timeout).await) } else { None } };
+        let journals = async {
+            if journals {
+                Some(Journals::list(api, scope, depth.pod_timeout).await)
+            } else {
+                None
+            }
+        };
         Arc::new(join4(extras.wait(depth.pod_timeout), asked, managers, journals).await)
     }
     .shared();
@@ -144,7 +184,12 @@ async fn observe_all(
         .map(|mut snapshot| async {
             let (limit, permits) = (depth.pod_timeout, Some(&permits));
             let ended = logs::of_failed_runs(api, &snapshot, limit, permits);
-            let (samples, ended, beside) = join3(observe_members(api, &snapshot, depth, permits), ended, beside.clone()).await;
+            let (samples, ended, beside) = join3(
+                observe_members(api, &snapshot, depth, permits),
+                ended,
+                beside.clone(),
+            )
+            .await;
             let (found, nodes, managers, journals) = &*beside;
             take(&mut snapshot, samples);
             logs::tell(api, &mut snapshot, ended, limit, permits).await;
@@ -169,14 +214,29 @@ async fn observe_all(
     }
     clusters.sort_by(|a, b| a.target.cmp(&b.target));
     if !unmade {
-        return Ok(Fleet { clusters, unmade: Vec::new(), unlisted: None });
+        return Ok(Fleet {
+            clusters,
+            unmade: Vec::new(),
+            unlisted: None,
+        });
     }
     let (_, _, managers, _) = &*beside.clone().await;
     let taken = depth.clock.now();
-    let mut unmade: Vec<Unmade> =
-        managers.unmade(&all).into_iter().map(|view| Unmade { taken, view, failed_jobs: Vec::new() }).collect();
+    let mut unmade: Vec<Unmade> = managers
+        .unmade(&all)
+        .into_iter()
+        .map(|view| Unmade {
+            taken,
+            view,
+            failed_jobs: Vec::new(),
+        })
+        .collect();
     if let ([only], true) = (&mut unmade[..], clusters.is_empty()) {
         only.failed_jobs = jobs::failing(api, &only.view, taken, depth.pod_timeout).await;
     }
-    Ok(Fleet { clusters, unmade, unlisted: managers.unlisted() })
+    Ok(Fleet {
+        clusters,
+        unmade,
+        unlisted: managers.unlisted(),
+    })
 }

@@ -30,7 +30,10 @@ impl Journals {
         snapshot.objects.undertaking = match &self.0 {
             Fact::Known(maps) => {
                 let map = maps.iter().find(has_its_name);
-                map.map_or(Ok(Undertaking::default()), |map| read(map, map["data"]["setUid"] == set.uid.as_str())).into()
+                map.map_or(Ok(Undertaking::default()), |map| {
+                    read(map, map["data"]["setUid"] == set.uid.as_str())
+                })
+                .into()
             }
             Fact::Unknown(why) => Fact::Unknown(why.clone()),
         };
@@ -40,12 +43,23 @@ impl Journals {
 fn read(map: &Value, is_of_this_set: bool) -> Result<Undertaking, Why> {
     let backup = part(map, "backup")?;
     if !is_of_this_set {
-        return Ok(Undertaking { backup, ..Undertaking::default() });
+        return Ok(Undertaking {
+            backup,
+            ..Undertaking::default()
+        });
     }
-    Ok(Undertaking { unfinished: part(map, "current")?, stopped: part(map, "stopped")?, backup })
+    Ok(Undertaking {
+        unfinished: part(map, "current")?,
+        stopped: part(map, "stopped")?,
+        backup,
+    })
 }
 
 fn part<T: DeserializeOwned>(map: &Value, name: &str) -> Result<Option<T>, Why> {
     let text = map["data"][name].as_str().unwrap_or("null");
-    serde_json::from_str(text).map_err(|problem| Why::Failed(format!("`{name}` in the journal is not understood: {problem}")))
+    serde_json::from_str(text).map_err(|problem| {
+        Why::Failed(format!(
+            "`{name}` in the journal is not understood: {problem}"
+        ))
+    })
 }

@@ -19,12 +19,23 @@ pub async fn nodes_of_claims(api: &Api, seen: &mut Snapshot, depth: Depth) {
 
 /// Adds to each PVC of a node that is down whether its volume is on the disk of that node.
 async fn locality(api: &Api, seen: &mut Snapshot) {
-    let affected = seen.objects.claims.known().into_iter().flatten().filter(|claim| seen.is_node_down(claim));
+    let affected = seen
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter(|claim| seen.is_node_down(claim));
     let volumes: BTreeSet<String> = affected.filter_map(|claim| claim.volume.clone()).collect();
     let local = get_local_volumes(api, volumes.iter().map(String::as_str)).await;
-    let (Fact::Known(local), Fact::Known(claims)) = (local, &mut seen.objects.claims) else { return };
+    let (Fact::Known(local), Fact::Known(claims)) = (local, &mut seen.objects.claims) else {
+        return;
+    };
     for claim in claims {
-        let volume = claim.volume.as_ref().filter(|volume| volumes.contains(*volume));
+        let volume = claim
+            .volume
+            .as_ref()
+            .filter(|volume| volumes.contains(*volume));
         claim.is_local = volume.map(|volume| local.iter().any(|known| known.name == *volume));
     }
 }
@@ -32,7 +43,10 @@ async fn locality(api: &Api, seen: &mut Snapshot) {
 async fn missing_nodes(api: &Api, seen: &mut Snapshot, depth: Depth) {
     let of_pods: BTreeSet<String> = nodes_of(seen).into_iter().collect();
     let claims = seen.objects.claims.known().into_iter().flatten();
-    let names: BTreeSet<String> = claims.filter_map(|claim| claim.node.clone()).filter(|node| !of_pods.contains(node)).collect();
+    let names: BTreeSet<String> = claims
+        .filter_map(|claim| claim.node.clone())
+        .filter(|node| !of_pods.contains(node))
+        .collect();
     if names.is_empty() {
         return;
     }

@@ -8,7 +8,8 @@ use tokio::task::JoinHandle;
 
 use super::depth::{joined, within};
 use crate::api::objects::{
-    BackupOwner, ByNamespace, OwnScope, Scope, get_operator_view, list_backup_runs, list_backups, list_operator_views,
+    BackupOwner, ByNamespace, OwnScope, Scope, get_operator_view, list_backup_runs, list_backups,
+    list_operator_views,
 };
 use crate::api::{Api, groups, versions};
 use crate::model::fact::{Fact, Why};
@@ -24,7 +25,9 @@ pub struct ManagerLookup(JoinHandle<Fact<Option<OperatorView>>>);
 impl ManagerLookup {
     pub fn ask(api: &Api, namespace: &str, name: &str) -> Self {
         let (api, namespace, name) = (api.clone(), namespace.to_owned(), name.to_owned());
-        Self(tokio::spawn(async move { get_operator_view(&api, ApiGroup::MariaDb, &namespace, &name).await }))
+        Self(tokio::spawn(async move {
+            get_operator_view(&api, ApiGroup::MariaDb, &namespace, &name).await
+        }))
     }
 
     /// The object. Waits up to `limit` from now.
@@ -41,7 +44,13 @@ pub async fn of(api: &Api, set: &StatefulSet, asked: ManagerLookup, limit: Durat
     let view = async {
         match group {
             ApiGroup::MariaDb => asked.wait(limit).await,
-            older => within(limit, get_operator_view(api, older, &set.namespace, &set.name)).await,
+            older => {
+                within(
+                    limit,
+                    get_operator_view(api, older, &set.namespace, &set.name),
+                )
+                .await
+            }
         }
     };
     let around = |group| Box::pin(around(api, [group].into(), scope, limit));
@@ -66,8 +75,16 @@ pub async fn of(api: &Api, set: &StatefulSet, asked: ManagerLookup, limit: Durat
 }
 
 /// Requests that are sent only if there is an operator of these API groups.
-async fn around(api: &Api, groups: BTreeSet<ApiGroup>, scope: Scope<'_>, limit: Duration) -> (Backups, Deployments) {
-    tokio::join!(Backups::list(api, groups.clone(), scope, limit), deployments(api, &groups, limit))
+async fn around(
+    api: &Api,
+    groups: BTreeSet<ApiGroup>,
+    scope: Scope<'_>,
+    limit: Duration,
+) -> (Backups, Deployments) {
+    tokio::join!(
+        Backups::list(api, groups.clone(), scope, limit),
+        deployments(api, &groups, limit)
+    )
 }
 
 /// The Deployments of the operators of these API groups. Only those of mariadb-operator itself have a known label.
@@ -102,28 +119,64 @@ impl AskedAll {
     /// `unmade`: include objects without a StatefulSet.
     pub fn ask(api: &Api, scope: Scope<'_>, unmade: bool) -> Self {
         let (own, scope) = (api.clone(), OwnScope::from(scope));
-        let today = tokio::spawn(async move { list_operator_views(&own, ApiGroup::MariaDb, scope.get()).await });
+        let today =
+            tokio::spawn(
+                async move { list_operator_views(&own, ApiGroup::MariaDb, scope.get()).await },
+            );
         let api = api.clone();
-        Self { today, served: unmade.then(|| tokio::spawn(async move { groups::of_operators(&api).await })) }
+        Self {
+            today,
+            served: unmade.then(|| tokio::spawn(async move { groups::of_operators(&api).await })),
+        }
     }
 
     /// Waits for the objects, and requests those of other API groups that the StatefulSets name as owners. The number of lists does not
     /// depend on the number of StatefulSets.
-    pub async fn wait(self, api: &Api, owners: BTreeSet<ApiGroup>, scope: Scope<'_>, limit: Duration) -> Managers {
+    pub async fn wait(
+        self,
+        api: &Api,
+        owners: BTreeSet<ApiGroup>,
+        scope: Scope<'_>,
+        limit: Duration,
+    ) -> Managers {
         let is_older = |group: &ApiGroup| *group != ApiGroup::MariaDb;
-        let of = |group| async move { (group, within(limit, list_operator_views(api, group, scope)).await) };
+        let of = |group| async move {
+            (
+                group,
+                within(limit, list_operator_views(api, group, scope)).await,
+            )
+        };
         let owned = join_all(owners.iter().copied().filter(is_older).map(of));
         let others = async {
-            let Some(served) = self.served else { return (Fact::Unknown(Why::NotAsked), Vec::new()) };
+            let Some(served) = self.served else {
+                return (Fact::Unknown(Why::NotAsked), Vec::new());
+            };
             let served = within(limit, joined(served)).await;
-            let others = served.known().into_iter().flatten().copied().filter(|group| is_older(group) && !owners.contains(group));
+            let others = served
+                .known()
+                .into_iter()
+                .flatten()
+                .copied()
+                .filter(|group| is_older(group) && !owners.contains(group));
             let others = join_all(others.map(of)).await;
             (served, others)
         };
-        let (today, owned, (served, others), (backups, deployments)) =
-            tokio::join!(within(limit, joined(self.today)), owned, others, around(api, owners.clone(), scope, limit));
-        let views = owned.into_iter().chain(others).chain([(ApiGroup::MariaDb, today)]);
-        Managers { views: views.collect(), served, backups, deployments }
+        let (today, owned, (served, others), (backups, deployments)) = tokio::join!(
+            within(limit, joined(self.today)),
+            owned,
+            others,
+            around(api, owners.clone(), scope, limit)
+        );
+        let views = owned
+            .into_iter()
+            .chain(others)
+            .chain([(ApiGroup::MariaDb, today)]);
+        Managers {
+            views: views.collect(),
+            served,
+            backups,
+            deployments,
+        }
     }
 }
 
@@ -140,7 +193,9 @@ impl Managers {
         };
         let mut manager = Manager::of(set, view);
         if let Manager::Operator(operator) = &mut manager {
-            operator.backups = self.backups.of(operator.group, &set.namespace, &operator.name);
+            operator.backups = self
+                .backups
+                .of(operator.group, &set.namespace, &operator.name);
             if operator.group != ApiGroup::Enterprise {
                 operator.deployments.clone_from(&self.deployments);
             }
@@ -150,9 +205,18 @@ impl Managers {
 
     /// The objects without a StatefulSet in `sets`.
     pub fn unmade(&self, sets: &BTreeSet<Target>) -> Vec<OperatorView> {
-        let views = self.views.values().filter_map(|views| views.known().ok()).flat_map(BTreeMap::values).flatten();
-        let has_set =
-            |view: &&OperatorView| sets.contains(&Target { namespace: view.namespace.clone(), name: view.name.clone() });
+        let views = self
+            .views
+            .values()
+            .filter_map(|views| views.known().ok())
+            .flat_map(BTreeMap::values)
+            .flatten();
+        let has_set = |view: &&OperatorView| {
+            sets.contains(&Target {
+                namespace: view.namespace.clone(),
+                name: view.name.clone(),
+            })
+        };
         views.filter(|view| !has_set(view)).cloned().collect()
     }
 
@@ -160,14 +224,18 @@ impl Managers {
     pub fn unlisted(&self) -> Option<Why> {
         match &self.served {
             Fact::Unknown(why) => Some(why.clone()),
-            Fact::Known(served) => served.iter().find_map(|group| self.views.get(group)?.known().err().cloned()),
+            Fact::Known(served) => served
+                .iter()
+                .find_map(|group| self.views.get(group)?.known().err().cloned()),
         }
     }
 }
 
 /// The API groups of the operators that own these StatefulSets.
 pub fn owners<'a>(sets: impl IntoIterator<Item = &'a StatefulSet>) -> BTreeSet<ApiGroup> {
-    sets.into_iter().filter_map(|set| set.owner.as_ref().and_then(Owner::operator)).collect()
+    sets.into_iter()
+        .filter_map(|set| set.owner.as_ref().and_then(Owner::operator))
+        .collect()
 }
 
 type Listed = Fact<ByNamespace<(String, OperatorBackup)>>;
@@ -180,18 +248,32 @@ struct Backups {
 
 impl Backups {
     /// Without API groups, no request is sent.
-    async fn list(api: &Api, groups: BTreeSet<ApiGroup>, scope: Scope<'_>, limit: Duration) -> Self {
+    async fn list(
+        api: &Api,
+        groups: BTreeSet<ApiGroup>,
+        scope: Scope<'_>,
+        limit: Duration,
+    ) -> Self {
         if groups.is_empty() {
-            return Self { listed: BTreeMap::new(), runs: Fact::Unknown(Why::NotAsked) };
+            return Self {
+                listed: BTreeMap::new(),
+                runs: Fact::Unknown(Why::NotAsked),
+            };
         }
         let of_group = |group| async move {
             let kind = |kind| within(limit, list_backups(api, group, kind, scope));
-            let (logical, physical) = tokio::join!(kind(BackupKind::Logical), kind(BackupKind::Physical));
+            let (logical, physical) =
+                tokio::join!(kind(BackupKind::Logical), kind(BackupKind::Physical));
             (group, [logical, physical])
         };
-        let (listed, runs) =
-            tokio::join!(join_all(groups.into_iter().map(of_group)), within(limit, list_backup_runs(api, scope)));
-        Self { listed: listed.into_iter().collect(), runs }
+        let (listed, runs) = tokio::join!(
+            join_all(groups.into_iter().map(of_group)),
+            within(limit, list_backup_runs(api, scope))
+        );
+        Self {
+            listed: listed.into_iter().collect(),
+            runs,
+        }
     }
 
     /// The backups of one cluster with their runs.
@@ -201,18 +283,33 @@ impl Backups {
             match listed {
                 Fact::Unknown(why) => return Fact::Unknown(why.clone()),
                 Fact::Known(found) => {
-                    let here = found.get(namespace).into_iter().flatten().filter(|(of, _)| of == cluster);
-                    own.extend(here.map(|(_, backup)| OperatorBackup { runs: self.runs(namespace, backup), ..backup.clone() }));
+                    let here = found
+                        .get(namespace)
+                        .into_iter()
+                        .flatten()
+                        .filter(|(of, _)| of == cluster);
+                    own.extend(here.map(|(_, backup)| OperatorBackup {
+                        runs: self.runs(namespace, backup),
+                        ..backup.clone()
+                    }));
                 }
             }
         }
-        if self.listed.contains_key(&group) { Fact::Known(own) } else { Fact::Unknown(Why::NotAsked) }
+        if self.listed.contains_key(&group) {
+            Fact::Known(own)
+        } else {
+            Fact::Unknown(Why::NotAsked)
+        }
     }
 
     fn runs(&self, namespace: &str, backup: &OperatorBackup) -> Fact<Vec<BackupRun>> {
         match &self.runs {
             Fact::Known(found) => {
-                let here = found.get(namespace).into_iter().flatten().filter(|(owner, _)| owner.is(backup));
+                let here = found
+                    .get(namespace)
+                    .into_iter()
+                    .flatten()
+                    .filter(|(owner, _)| owner.is(backup));
                 Fact::Known(here.map(|(_, run)| run.clone()).collect())
             }
             Fact::Unknown(why) => Fact::Unknown(why.clone()),

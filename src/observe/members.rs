@@ -23,12 +23,20 @@ pub(super) fn is_of(set: &StatefulSet, pod: &OwnedPod) -> bool {
 }
 
 pub(super) fn pods_of(set: &StatefulSet, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
-    pods.filter_map(|pod| pod.of(set)).map(|(_, pod)| pod).collect()
+    pods.filter_map(|pod| pod.of(set))
+        .map(|(_, pod)| pod)
+        .collect()
 }
 
 pub(super) fn nodes_of(snapshot: &Snapshot) -> Vec<String> {
-    let names = snapshot.members.values().filter_map(|member| member.pod.as_ref()?.node.clone());
-    names.collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+    let names = snapshot
+        .members
+        .values()
+        .filter_map(|member| member.pod.as_ref()?.node.clone());
+    names
+        .collect::<std::collections::BTreeSet<_>>()
+        .into_iter()
+        .collect()
 }
 
 /// Checks every member whose database container runs, in parallel as far as `permits` allow.
@@ -42,12 +50,22 @@ pub(super) async fn observe_members(
         return Vec::new();
     }
     let layout = &seen.objects.stateful_set.layout;
-    let script = probe::script_with(layout, Observations::Once, api.password().map(Password::reveal));
-    let checks =
-        seen.members.iter().filter(|(_, member)| member.server == Fact::Unknown(Why::NotAsked)).map(|(ordinal, member)| {
+    let script = probe::script_with(
+        layout,
+        Observations::Once,
+        api.password().map(Password::reveal),
+    );
+    let checks = seen
+        .members
+        .iter()
+        .filter(|(_, member)| member.server == Fact::Unknown(Why::NotAsked))
+        .map(|(ordinal, member)| {
             let pod = PodRef {
                 namespace: seen.target.namespace.clone(),
-                name: member.pod.as_ref().map_or_else(|| seen.pod_name(*ordinal), |pod| pod.name.clone()),
+                name: member
+                    .pod
+                    .as_ref()
+                    .map_or_else(|| seen.pod_name(*ordinal), |pod| pod.name.clone()),
                 container: layout.container.clone(),
             };
             let script = script.as_bytes();
@@ -65,11 +83,27 @@ pub(super) async fn observe_members(
 
 pub(super) async fn check(api: &Api, pod: &PodRef, script: &[u8], depth: Depth) -> Sample {
     let asked = depth.clock.now();
-    match exec_until(api, pod, &LOADER, script, END, depth.pod_timeout, MAX_OUTPUT).await {
-        ExecEnd::Complete { stdout } | ExecEnd::Exited { code: 0, stdout, .. } => probe::read(&stdout, asked),
+    match exec_until(
+        api,
+        pod,
+        &LOADER,
+        script,
+        END,
+        depth.pod_timeout,
+        MAX_OUTPUT,
+    )
+    .await
+    {
+        ExecEnd::Complete { stdout }
+        | ExecEnd::Exited {
+            code: 0, stdout, ..
+        } => probe::read(&stdout, asked),
         ExecEnd::Exited { code, stderr, .. } => {
             let said = String::from_utf8_lossy(&stderr);
-            Sample::unknown(&Why::Failed(format!("the check of the pod ended with exit code {code}: {}", said.trim())))
+            Sample::unknown(&Why::Failed(format!(
+                "the check of the pod ended with exit code {code}: {}",
+                said.trim()
+            )))
         }
         ExecEnd::Refused(why) | ExecEnd::Lost(why) => Sample::unknown(&why),
     }

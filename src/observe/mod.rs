@@ -63,7 +63,10 @@ pub enum Found {
 /// # Errors
 /// Those of [`cluster`]; `mariadb/NAME` names a StatefulSet without a `MariaDB` object.
 pub async fn named(api: &Api, name: &TargetName, depth: Depth) -> Result<Snapshot, Failure> {
-    let target = Target { namespace: api.namespace().to_owned(), name: name.name().to_owned() };
+    let target = Target {
+        namespace: api.namespace().to_owned(),
+        name: name.name().to_owned(),
+    };
     let seen = cluster(api, &target, depth).await?;
     is_of_kind(name, &seen)?;
     Ok(seen)
@@ -74,7 +77,10 @@ pub async fn named(api: &Api, name: &TargetName, depth: Depth) -> Result<Snapsho
 /// # Errors
 /// Those of [`named`]; only `sts/NAME` requires a StatefulSet.
 pub async fn found(api: &Api, name: &TargetName, depth: Depth) -> Result<Found, Failure> {
-    let target = Target { namespace: api.namespace().to_owned(), name: name.name().to_owned() };
+    let target = Target {
+        namespace: api.namespace().to_owned(),
+        name: name.name().to_owned(),
+    };
     let journals = Journals::list(api, Scope::Namespace(&target.namespace), depth.pod_timeout);
     let (found, journals) = join(Box::pin(observe_one(api, &target, depth)), journals).await;
     let mut found = found?;
@@ -83,7 +89,9 @@ pub async fn found(api: &Api, name: &TargetName, depth: Depth) -> Result<Found, 
     }
     match (&found, name) {
         (Found::Cluster(seen), _) => is_of_kind(name, seen)?,
-        (Found::Unmade(unmade), TargetName::StatefulSet(_)) => return Err(unmade::no_cluster(unmade)),
+        (Found::Unmade(unmade), TargetName::StatefulSet(_)) => {
+            return Err(unmade::no_cluster(unmade));
+        }
         (Found::Unmade(_), _) => {}
     }
     Ok(found)
@@ -97,8 +105,11 @@ pub fn is_of_kind(name: &TargetName, seen: &Snapshot) -> Result<(), Failure> {
     match (name, &seen.objects.manager) {
         (TargetName::MariaDb(name), Manager::StatefulSet) => {
             let namespace = &seen.target.namespace;
-            let message = format!("no MariaDB {name} is seen in namespace {namespace}, only a StatefulSet of that name");
-            Err(Failure::new(Kind::NotFound, message).hint(format!("name the StatefulSet instead: sts/{name}")))
+            let message = format!(
+                "no MariaDB {name} is seen in namespace {namespace}, only a StatefulSet of that name"
+            );
+            Err(Failure::new(Kind::NotFound, message)
+                .hint(format!("name the StatefulSet instead: sts/{name}")))
         }
         _ => Ok(()),
     }
@@ -132,8 +143,15 @@ async fn observe_one(api: &Api, target: &Target, depth: Depth) -> Result<Found, 
     let scope = Scope::Namespace(&target.namespace);
     let extras = Extras::ask(api, scope);
     let asked = manager::ManagerLookup::ask(api, &target.namespace, &target.name);
-    let likely = Pods::Ordinals { set: &target.name, ordinals: LIKELY_ORDINALS };
-    let needed = try_join(get_stateful_set(api, &target.namespace, &target.name), list_pods(api, scope, &likely)).await;
+    let likely = Pods::Ordinals {
+        set: &target.name,
+        ordinals: LIKELY_ORDINALS,
+    };
+    let needed = try_join(
+        get_stateful_set(api, &target.namespace, &target.name),
+        list_pods(api, scope, &likely),
+    )
+    .await;
     let (set, listed) = match needed {
         Ok(needed) => needed,
         Err(failure) if failure.kind == Kind::NotFound => {
@@ -145,8 +163,14 @@ async fn observe_one(api: &Api, target: &Target, depth: Depth) -> Result<Found, 
         Err(failure) => return Err(failure),
     };
     let mut pods = pods_of(&set, listed.into_values().flatten());
-    if set.wanted().any(|ordinal| !LIKELY_ORDINALS.contains(&ordinal.0)) {
-        let wanted = Pods::Ordinals { set: &target.name, ordinals: set.start..set.start.saturating_add(set.replicas) };
+    if set
+        .wanted()
+        .any(|ordinal| !LIKELY_ORDINALS.contains(&ordinal.0))
+    {
+        let wanted = Pods::Ordinals {
+            set: &target.name,
+            ordinals: set.start..set.start.saturating_add(set.replicas),
+        };
         let more = list_pods(api, scope, &wanted).await?;
         pods.extend(pods_of(&set, more.into_values().flatten()));
     }
@@ -157,7 +181,12 @@ async fn observe_one(api: &Api, target: &Target, depth: Depth) -> Result<Found, 
     let (samples, nodes, manager, ended) = join4(
         observe_members(api, &snapshot, depth, None),
         extras::nodes(api, nodes, limit),
-        Box::pin(manager::of(api, &snapshot.objects.stateful_set, asked, limit)),
+        Box::pin(manager::of(
+            api,
+            &snapshot.objects.stateful_set,
+            asked,
+            limit,
+        )),
         logs::of_failed_runs(api, &snapshot, limit, None),
     )
     .await;
@@ -167,7 +196,12 @@ async fn observe_one(api: &Api, target: &Target, depth: Depth) -> Result<Found, 
     snapshot.objects.nodes = nodes;
     snapshot.objects.manager = manager;
     let layout = &mut snapshot.objects.stateful_set.layout;
-    if layout.node.is_none() && layout.mounts.iter().any(|mount| matches!(mount.source, VolumeSource::HostPath(_))) {
+    if layout.node.is_none()
+        && layout
+            .mounts
+            .iter()
+            .any(|mount| matches!(mount.source, VolumeSource::HostPath(_)))
+    {
         layout.node = extras::only_node(api, limit).await;
     }
     Box::pin(jobs::tell(api, &mut snapshot, limit)).await;

@@ -52,7 +52,11 @@ pub fn script(layout: &Layout, checks: Observations) -> String {
 /// the loader (safety G5).
 #[must_use]
 pub fn script_with(layout: &Layout, checks: Observations, password: Option<&str>) -> String {
-    let mounts: Vec<&str> = layout.mounts.iter().map(|mount| mount.path.as_str()).collect();
+    let mounts: Vec<&str> = layout
+        .mounts
+        .iter()
+        .map(|mount| mount.path.as_str())
+        .collect();
     text(&mounts, checks, password)
 }
 
@@ -74,12 +78,21 @@ fn text(mounts: &[&str], checks: Observations, password: Option<&str>) -> String
         ("view_sql", &server::view_question(MARK)),
         ("end_sql", &server::last_question(MARK)),
         // Not every second: a directory may contain very many files.
-        ("measures", if checks == Observations::Session { "" } else { "yes" }),
+        (
+            "measures",
+            if checks == Observations::Session {
+                ""
+            } else {
+                "yes"
+            },
+        ),
         ("given_user", ""),
         ("given", password.unwrap_or_default()),
     ];
     let mut text = script::assignments(&settings);
-    FUNCTIONS.iter().for_each(|functions| script::append(&mut text, functions));
+    FUNCTIONS
+        .iter()
+        .for_each(|functions| script::append(&mut text, functions));
     text.push_str(match checks {
         Observations::Once => "sample\n",
         Observations::Session => SESSION,
@@ -100,7 +113,10 @@ impl Sample {
     /// Everything is unknown, for one reason.
     #[must_use]
     pub fn unknown(why: &Why) -> Self {
-        Self { server: Fact::Unknown(why.clone()), files: Fact::Unknown(why.clone()) }
+        Self {
+            server: Fact::Unknown(why.clone()),
+            files: Fact::Unknown(why.clone()),
+        }
     }
 }
 
@@ -109,19 +125,36 @@ impl Sample {
 pub fn read(output: &[u8], asked: Timestamp) -> Sample {
     let sections = Sections::of(output);
     if !sections.has("end") {
-        return Sample::unknown(&Why::Failed("the output of the check in the pod is incomplete".into()));
+        return Sample::unknown(&Why::Failed(
+            "the output of the check in the pod is incomplete".into(),
+        ));
     }
     let files = disk(&sections, asked);
     // The image starts such a server to create the database, and then the real one.
-    let starting = || Why::NoSql { obstacle: Obstacle::Starting, message: "its database is being prepared".to_owned() };
+    let starting = || Why::NoSql {
+        obstacle: Obstacle::Starting,
+        message: "its database is being prepared".to_owned(),
+    };
     let server = if files.as_ref().is_ok_and(|disk| disk.preparing) {
         Err(starting())
-    } else if matches!(files, Ok(Disk { process: ServerProcess::None, .. })) && !sections.answered() {
-        Err(Why::NotRunning("no mariadbd process runs in the container".into()))
+    } else if matches!(
+        files,
+        Ok(Disk {
+            process: ServerProcess::None,
+            ..
+        })
+    ) && !sections.answered()
+    {
+        Err(Why::NotRunning(
+            "no mariadbd process runs in the container".into(),
+        ))
     } else {
         answers(&sections).and_then(|sets| server::read(&sets, asked).map_err(Why::Failed))
     };
-    Sample { server: server.into(), files: files.into() }
+    Sample {
+        server: server.into(),
+        files: files.into(),
+    }
 }
 
 /// Sections by name: the words after the name on its line, and the bytes up to the next section.
@@ -132,16 +165,24 @@ impl<'a> Sections<'a> {
         let mut sections = BTreeMap::new();
         let starts: Vec<(usize, usize)> = lines(output)
             .filter(|(start, end)| {
-                output[*start..*end].starts_with(MARK.as_bytes()) && output.get(start + MARK.len()) == Some(&b' ')
+                output[*start..*end].starts_with(MARK.as_bytes())
+                    && output.get(start + MARK.len()) == Some(&b' ')
             })
             .collect();
         for (number, (start, end)) in starts.iter().enumerate() {
-            let Ok(header) = std::str::from_utf8(&output[start + MARK.len() + 1..*end]) else { continue };
+            let Ok(header) = std::str::from_utf8(&output[start + MARK.len() + 1..*end]) else {
+                continue;
+            };
             let (name, words) = header.split_once(' ').unwrap_or((header, ""));
             let body = (end + 1).min(output.len());
             // The script prints a newline before each section, which does not belong to the section before.
-            let next = starts.get(number + 1).map_or(output.len(), |(next, _)| next.saturating_sub(1));
-            sections.insert(name, (words, &output[body.min(next)..next.max(body.min(next))]));
+            let next = starts
+                .get(number + 1)
+                .map_or(output.len(), |(next, _)| next.saturating_sub(1));
+            sections.insert(
+                name,
+                (words, &output[body.min(next)..next.max(body.min(next))]),
+            );
         }
         Self(sections)
     }
@@ -163,7 +204,11 @@ impl<'a> Sections<'a> {
     }
 
     fn list(&self, name: &str) -> Vec<String> {
-        self.text(name).lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
+        self.text(name)
+            .lines()
+            .filter(|line| !line.is_empty())
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Whether the client returned all result sets.
@@ -185,19 +230,33 @@ fn lines(output: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
 fn disk(sections: &Sections<'_>, asked: Timestamp) -> Result<Disk, Why> {
     let place = sections.list("datadir");
     let [datadir, condition] = place.as_slice() else {
-        return Err(Why::Failed("the check of the pod reported no data directory".into()));
+        return Err(Why::Failed(
+            "the check of the pod reported no data directory".into(),
+        ));
     };
     match condition.as_str() {
-        "missing" => return Err(Why::Failed(format!("the data directory {datadir} does not exist in the container"))),
-        "foreign" => {
-            return Err(Why::Failed(format!("the volume at {datadir} holds files, and no data directory was found on it")));
+        "missing" => {
+            return Err(Why::Failed(format!(
+                "the data directory {datadir} does not exist in the container"
+            )));
         }
-        "unreadable" => return Err(Why::Failed(format!("the container's user may not read the data directory {datadir}"))),
+        "foreign" => {
+            return Err(Why::Failed(format!(
+                "the volume at {datadir} holds files, and no data directory was found on it"
+            )));
+        }
+        "unreadable" => {
+            return Err(Why::Failed(format!(
+                "the container's user may not read the data directory {datadir}"
+            )));
+        }
         _ => {}
     }
     let about_process = sections.list("process");
     let is_told = |what: &str| about_process.iter().any(|line| line == what);
-    let info = ["mariadb_upgrade_info", "mysql_upgrade_info"].into_iter().find(|name| sections.words(name) == "present");
+    let info = ["mariadb_upgrade_info", "mysql_upgrade_info"]
+        .into_iter()
+        .find(|name| sections.words(name) == "present");
     Ok(Disk {
         asked,
         datadir: datadir.clone(),
@@ -207,12 +266,22 @@ fn disk(sections: &Sections<'_>, asked: Timestamp) -> Result<Disk, Why> {
         gvwstate: state_file(sections, "gvwstate.dat", datadir, Gvwstate::parse)?,
         transfer_markers: sections.list("markers"),
         copying: copying(&sections.text("transfer")),
-        upgrade_info: info.map(|name| sections.text(name).trim_matches(['\0', '\n', ' ']).to_owned()),
+        upgrade_info: info.map(|name| {
+            sections
+                .text(name)
+                .trim_matches(['\0', '\n', ' '])
+                .to_owned()
+        }),
         logged: logged(&sections.list("logged")),
         logs_in_innodb: sections.text("innodb-log").trim() == "yes",
         follows: sections.text("follows").trim() == "yes",
         space: space(&sections.text("space")).map_err(Why::Failed)?,
-        data_bytes: sections.text("size").split_whitespace().next().and_then(|kib| kib.parse::<u64>().ok()).map(|kib| kib * 1024),
+        data_bytes: sections
+            .text("size")
+            .split_whitespace()
+            .next()
+            .and_then(|kib| kib.parse::<u64>().ok())
+            .map(|kib| kib * 1024),
         mount: sections.list("mount").pop(),
         process: process(&sections.text("process")).map_err(Why::Failed)?,
         died: is_told(DIED),
@@ -228,11 +297,20 @@ fn disk(sections: &Sections<'_>, asked: Timestamp) -> Result<Disk, Why> {
 /// By the name of the log. Files that cannot be parsed are left out.
 fn logged(lines: &[String]) -> BTreeMap<String, GtidState> {
     let named = |line: &String| line.starts_with("file ");
-    let files = lines.chunk_by(|_, next| !named(next)).filter(|lines| named(&lines[0]));
+    let files = lines
+        .chunk_by(|_, next| !named(next))
+        .filter(|lines| named(&lines[0]));
     files
         .filter_map(|lines| {
-            let gtids: Vec<&str> = lines[1..].iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect();
-            Some((lines[0].trim_start_matches("file ").to_owned(), gtids.join(",").parse().ok()?))
+            let gtids: Vec<&str> = lines[1..]
+                .iter()
+                .map(|line| line.trim())
+                .filter(|line| !line.is_empty())
+                .collect();
+            Some((
+                lines[0].trim_start_matches("file ").to_owned(),
+                gtids.join(",").parse().ok()?,
+            ))
         })
         .collect()
 }
@@ -246,8 +324,12 @@ fn state_file<T>(
     match sections.words(name) {
         "absent" => Ok(StateFile::read(None, parse)),
         "present" => Ok(StateFile::read(Some(sections.bytes(name)), parse)),
-        "unreadable" => Err(Why::Failed(format!("the container's user may not read {datadir}/{name}"))),
-        _ => Err(Why::Failed(format!("the check of the pod did not report {name}"))),
+        "unreadable" => Err(Why::Failed(format!(
+            "the container's user may not read {datadir}/{name}"
+        ))),
+        _ => Err(Why::Failed(format!(
+            "the check of the pod did not report {name}"
+        ))),
     }
 }
 
@@ -262,15 +344,32 @@ fn copying(text: &str) -> Option<Copying> {
     };
     let method = words.next().filter(|method| !method.is_empty())?.to_owned();
     let seconds = words.next()?.parse().ok()?;
-    let kib: Option<Vec<u64>> = lines.map(|line| line.split_whitespace().next()?.parse().ok()).collect();
-    let bytes = kib.filter(|kib| !kib.is_empty()).map(|kib| kib.iter().sum::<u64>() * 1024);
-    let peer = words.next().map(host).filter(|host| side == TransferSide::Donor && !host.is_empty()).map(str::to_owned);
-    Some(Copying { side, method, seconds, peer, bytes })
+    let kib: Option<Vec<u64>> = lines
+        .map(|line| line.split_whitespace().next()?.parse().ok())
+        .collect();
+    let bytes = kib
+        .filter(|kib| !kib.is_empty())
+        .map(|kib| kib.iter().sum::<u64>() * 1024);
+    let peer = words
+        .next()
+        .map(host)
+        .filter(|host| side == TransferSide::Donor && !host.is_empty())
+        .map(str::to_owned);
+    Some(Copying {
+        side,
+        method,
+        seconds,
+        peer,
+        bytes,
+    })
 }
 
 /// The host in `HOST:PORT/MODULE`. IPv6 addresses have brackets.
 fn host(address: &str) -> &str {
-    match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+    match address
+        .strip_prefix('[')
+        .and_then(|rest| rest.split_once(']'))
+    {
         Some((ip, _)) => ip,
         None => address.split(['/', ':']).next().unwrap_or_default(),
     }
@@ -290,18 +389,36 @@ fn space(text: &str) -> Result<Space, String> {
     let problem = || format!("the output of df cannot be parsed: {}", text.trim());
     // The name of the file system may contain blanks, so fields are counted from the capacity (`12%`).
     let words: Vec<&str> = text.split_whitespace().collect();
-    let capacity = words.iter().position(|word| word.ends_with('%')).ok_or_else(problem)?;
-    let [total, used, available] = words.get(capacity.wrapping_sub(3)..capacity).ok_or_else(problem)? else {
+    let capacity = words
+        .iter()
+        .position(|word| word.ends_with('%'))
+        .ok_or_else(problem)?;
+    let [total, used, available] = words
+        .get(capacity.wrapping_sub(3)..capacity)
+        .ok_or_else(problem)?
+    else {
         return Err(problem());
     };
-    let bytes = |word: &str| word.parse::<u64>().map(|kib| kib * 1024).map_err(|_| problem());
-    Ok(Space { total: bytes(total)?, used: bytes(used)?, available: bytes(available)? })
+    let bytes = |word: &str| {
+        word.parse::<u64>()
+            .map(|kib| kib * 1024)
+            .map_err(|_| problem())
+    };
+    Ok(Space {
+        total: bytes(total)?,
+        used: bytes(used)?,
+        available: bytes(available)?,
+    })
 }
 
 /// `PID STATE`, then one line `listen HEXPORT` for each listening socket. Empty if no server runs.
 fn process(text: &str) -> Result<ServerProcess, String> {
-    let mut lines = text.lines().filter(|line| !line.is_empty() && *line != DIED);
-    let Some(first) = lines.next() else { return Ok(ServerProcess::None) };
+    let mut lines = text
+        .lines()
+        .filter(|line| !line.is_empty() && *line != DIED);
+    let Some(first) = lines.next() else {
+        return Ok(ServerProcess::None);
+    };
     let problem = || format!("the state of the server process is unreadable: {first}");
     let (pid, state) = first.split_once(' ').ok_or_else(problem)?;
     let mut listening: Vec<u16> = lines
@@ -327,13 +444,29 @@ fn answers(sections: &Sections<'_>) -> Result<BTreeMap<String, Vec<sql::Row>>, W
         return Ok(sets);
     }
     let end = sections.text("sql-end");
-    let exit = end.lines().rev().find_map(|line| line.strip_prefix("exit ")?.parse().ok());
-    let errors: String = end.lines().filter(|line| !line.starts_with("exit ")).map(|line| format!("{line}\n")).collect();
+    let exit = end
+        .lines()
+        .rev()
+        .find_map(|line| line.strip_prefix("exit ")?.parse().ok());
+    let errors: String = end
+        .lines()
+        .filter(|line| !line.starts_with("exit "))
+        .map(|line| format!("{line}\n"))
+        .collect();
     Err(match sql::obstacle(exit, &errors) {
-        Why::NoSql { obstacle: Obstacle::WrongPassword, .. } if sections.words("sql-end") == "given" => {
-            let line = errors.lines().find(|line| line.starts_with("ERROR ")).unwrap_or_default();
+        Why::NoSql {
+            obstacle: Obstacle::WrongPassword,
+            ..
+        } if sections.words("sql-end") == "given" => {
+            let line = errors
+                .lines()
+                .find(|line| line.starts_with("ERROR "))
+                .unwrap_or_default();
             let message = format!("the server refuses the password that you gave ({line})");
-            Why::NoSql { obstacle: Obstacle::WrongPassword, message }
+            Why::NoSql {
+                obstacle: Obstacle::WrongPassword,
+                message,
+            }
         }
         why => why,
     })

@@ -9,7 +9,9 @@ use serde_json::Value;
 use crate::api::sql::Row;
 use crate::model::folders::FolderContents;
 use crate::model::replica::Channel;
-use crate::model::server::{Access, Binlog, Connections, Galera, Gtids, ReplicaHost, SemiSync, Server};
+use crate::model::server::{
+    Access, Binlog, Connections, Galera, Gtids, ReplicaHost, SemiSync, Server,
+};
 use crate::model::wsrep;
 
 /// The global variables that are read. None of them contains a secret.
@@ -63,7 +65,12 @@ const STATUS: &[&str] = &["slaves_connected", "threads_connected", "uptime"];
 /// version or the order of columns. They also work on servers that are non-Primary or disconnected (verified on 10.11 and 11.8).
 #[must_use]
 pub fn questions(mark: &str) -> String {
-    let names = |list: &[&str]| list.iter().map(|name| format!("'{name}'")).collect::<Vec<_>>().join(",");
+    let names = |list: &[&str]| {
+        list.iter()
+            .map(|name| format!("'{name}'"))
+            .collect::<Vec<_>>()
+            .join(",")
+    };
     format!(
         "SET SESSION max_statement_time=2, lock_wait_timeout=1;\n\
          SELECT 'variables' AS `{mark}`;\n\
@@ -92,7 +99,9 @@ pub fn view_question(mark: &str) -> String {
 /// optional: some accounts have no permission to list the replicas of a server.
 #[must_use]
 pub fn last_question(mark: &str) -> String {
-    format!("SELECT 'end' AS `{mark}`;\nSELECT 'end' AS sentinel;\nSELECT 'hosts' AS `{mark}`;\nSHOW SLAVE HOSTS;")
+    format!(
+        "SELECT 'end' AS `{mark}`;\nSELECT 'end' AS sentinel;\nSELECT 'hosts' AS `{mark}`;\nSHOW SLAVE HOSTS;"
+    )
 }
 
 /// Parses the results.
@@ -102,7 +111,9 @@ pub fn last_question(mark: &str) -> String {
 pub fn read(sets: &BTreeMap<String, Vec<Row>>, asked: Timestamp) -> Result<Server, String> {
     let variables = Answers::of(sets, "variables")?;
     let status = Answers::of(sets, "status")?;
-    let channels = sets.get("replicas").ok_or("the server returned no result for SHOW ALL SLAVES STATUS")?;
+    let channels = sets
+        .get("replicas")
+        .ok_or("the server returned no result for SHOW ALL SLAVES STATUS")?;
     Ok(Server {
         asked,
         version: variables.parse("version")?,
@@ -113,8 +124,14 @@ pub fn read(sets: &BTreeMap<String, Vec<Row>>, asked: Timestamp) -> Result<Serve
         binlog: Binlog {
             enabled: variables.switch("log_bin")?,
             logs_replicated: variables.switch("log_slave_updates")?,
-            basename: variables.text("log_bin_basename").ok().filter(|name| !name.is_empty()).map(str::to_owned),
-            in_innodb: variables.optional("binlog_storage_engine").is_some_and(|engine| engine.eq_ignore_ascii_case("innodb")),
+            basename: variables
+                .text("log_bin_basename")
+                .ok()
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned),
+            in_innodb: variables
+                .optional("binlog_storage_engine")
+                .is_some_and(|engine| engine.eq_ignore_ascii_case("innodb")),
             start: None,
         },
         gtid: Gtids {
@@ -126,21 +143,40 @@ pub fn read(sets: &BTreeMap<String, Vec<Row>>, asked: Timestamp) -> Result<Serve
             binlog_state: variables.parse("gtid_binlog_state")?,
         },
         galera: galera(&variables, &status, sets)?,
-        channels: channels.iter().map(Channel::from_row).collect::<Result<_, _>>()?,
+        channels: channels
+            .iter()
+            .map(Channel::from_row)
+            .collect::<Result<_, _>>()?,
         replicas_connected: status.number("slaves_connected")?,
-        replica_hosts: sets.get("hosts").into_iter().flatten().filter_map(replica_host).collect(),
+        replica_hosts: sets
+            .get("hosts")
+            .into_iter()
+            .flatten()
+            .filter_map(replica_host)
+            .collect(),
         skips_errors: skips_errors(&variables, channels),
-        semi_sync_timeout_ms: variables.optional("rpl_semi_sync_master_timeout").and_then(|value| value.parse().ok()),
+        semi_sync_timeout_ms: variables
+            .optional("rpl_semi_sync_master_timeout")
+            .and_then(|value| value.parse().ok()),
         semi_sync: SemiSync {
-            as_primary: variables.optional("rpl_semi_sync_master_enabled").is_some_and(is_on),
-            as_replica: variables.optional("rpl_semi_sync_slave_enabled").is_some_and(is_on),
+            as_primary: variables
+                .optional("rpl_semi_sync_master_enabled")
+                .is_some_and(is_on),
+            as_replica: variables
+                .optional("rpl_semi_sync_slave_enabled")
+                .is_some_and(is_on),
             after_sync: variables.optional("rpl_semi_sync_master_wait_point") == Some("AFTER_SYNC"),
         },
         flush_log_at_commit: variables.number("innodb_flush_log_at_trx_commit")?,
-        connections: Connections { now: status.number("threads_connected")?, limit: variables.number("max_connections")? },
+        connections: Connections {
+            now: status.number("threads_connected")?,
+            limit: variables.number("max_connections")?,
+        },
         folders: folders(&variables),
         access: access(&variables)?,
-        folds_names: variables.optional("lower_case_table_names").is_some_and(|value| value != "0"),
+        folds_names: variables
+            .optional("lower_case_table_names")
+            .is_some_and(|value| value != "0"),
     })
 }
 
@@ -148,7 +184,10 @@ fn access(variables: &Answers) -> Result<Access, String> {
     let is_on = |name: &str| variables.optional(name).is_some_and(is_on);
     Ok(Access {
         skip_networking: is_on("skip_networking"),
-        bind_address: variables.optional("bind_address").filter(|address| *address != "null").map(str::to_owned),
+        bind_address: variables
+            .optional("bind_address")
+            .filter(|address| *address != "null")
+            .map(str::to_owned),
         innodb_force_recovery: match variables.optional("innodb_force_recovery") {
             Some(_) => variables.number("innodb_force_recovery")?,
             None => 0,
@@ -169,29 +208,58 @@ fn folders(variables: &Answers) -> BTreeMap<FolderContents, String> {
         (FolderContents::AriaLogs, "aria_log_dir_path"),
     ];
     let folder = |(contents, name)| Some((contents, variables.optional(name)?.to_owned()));
-    let logs = variables.optional("log_bin_basename").and_then(|path| path.rsplit_once('/')).map(|(folder, _)| folder);
+    let logs = variables
+        .optional("log_bin_basename")
+        .and_then(|path| path.rsplit_once('/'))
+        .map(|(folder, _)| folder);
     let logs = logs.map(|folder| (FolderContents::BinaryLogs, folder.to_owned()));
-    named.into_iter().filter_map(folder).chain(logs).filter(|(_, path)| !path.is_empty()).collect()
+    named
+        .into_iter()
+        .filter_map(folder)
+        .chain(logs)
+        .filter(|(_, path)| !path.is_empty())
+        .collect()
 }
 
 fn replica_host(row: &Row) -> Option<ReplicaHost> {
     let field = |name: &str| row.get(name)?.as_deref();
-    Some(ReplicaHost { server_id: field("Server_id")?.parse().ok()?, host: field("Host")?.to_owned() })
+    Some(ReplicaHost {
+        server_id: field("Server_id")?.parse().ok()?,
+        host: field("Host")?.to_owned(),
+    })
 }
 
 /// Settings that make a replica ignore errors or events.
 fn skips_errors(variables: &Answers, channels: &[Row]) -> Vec<String> {
-    let settings = [("slave_skip_errors", "OFF"), ("slave_exec_mode", "STRICT")].into_iter().filter_map(|(name, usual)| {
-        let value = variables.optional(name).filter(|value| !value.is_empty() && !value.eq_ignore_ascii_case(usual))?;
-        // For ALL, the server returns a list of all errors that it knows.
-        let errors = value.split(',').count();
-        Some(if errors > 20 { format!("{name}: {errors} errors") } else { format!("{name}: {value}") })
+    let settings = [("slave_skip_errors", "OFF"), ("slave_exec_mode", "STRICT")]
+        .into_iter()
+        .filter_map(|(name, usual)| {
+            let value = variables
+                .optional(name)
+                .filter(|value| !value.is_empty() && !value.eq_ignore_ascii_case(usual))?;
+            // For ALL, the server returns a list of all errors that it knows.
+            let errors = value.split(',').count();
+            Some(if errors > 20 {
+                format!("{name}: {errors} errors")
+            } else {
+                format!("{name}: {value}")
+            })
+        });
+    let counters = channels.iter().filter_map(|row| {
+        row.get("Skip_Counter")?
+            .as_deref()
+            .filter(|count| *count != "0")
     });
-    let counters = channels.iter().filter_map(|row| row.get("Skip_Counter")?.as_deref().filter(|count| *count != "0"));
-    settings.chain(counters.map(|count| format!("Skip_Counter: {count}"))).collect()
+    settings
+        .chain(counters.map(|count| format!("Skip_Counter: {count}")))
+        .collect()
 }
 
-fn galera(variables: &Answers, status: &Answers, sets: &BTreeMap<String, Vec<Row>>) -> Result<Option<Galera>, String> {
+fn galera(
+    variables: &Answers,
+    status: &Answers,
+    sets: &BTreeMap<String, Vec<Row>>,
+) -> Result<Option<Galera>, String> {
     // Builds without Galera have no wsrep variables.
     let provider = variables.optional("wsrep_provider").unwrap_or("none");
     if provider.is_empty() || provider == "none" || !variables.switch("wsrep_on")? {
@@ -199,7 +267,9 @@ fn galera(variables: &Answers, status: &Answers, sets: &BTreeMap<String, Vec<Row
     }
     Ok(Some(Galera {
         status: wsrep::WsrepStatus::from_variables(&status.0)?,
-        view: sets.get("view").map_or(Ok(Vec::new()), |rows| rows.iter().map(view_member).collect())?,
+        view: sets.get("view").map_or(Ok(Vec::new()), |rows| {
+            rows.iter().map(view_member).collect()
+        })?,
         cluster_name: variables.text("wsrep_cluster_name")?.to_owned(),
         node_name: variables.text("wsrep_node_name")?.to_owned(),
         options: wsrep::parse_options(variables.text("wsrep_provider_options")?),
@@ -211,9 +281,15 @@ fn galera(variables: &Answers, status: &Answers, sets: &BTreeMap<String, Vec<Row
 
 fn view_member(row: &Row) -> Result<wsrep::ViewMember, String> {
     let field = |name: &str| {
-        row.get(name).and_then(Option::as_deref).ok_or_else(|| format!("a row of mysql.wsrep_cluster_members has no {name}"))
+        row.get(name)
+            .and_then(Option::as_deref)
+            .ok_or_else(|| format!("a row of mysql.wsrep_cluster_members has no {name}"))
     };
-    let uuid = |name: &str| field(name)?.parse().map_err(|_| format!("{name} in mysql.wsrep_cluster_members is no UUID"));
+    let uuid = |name: &str| {
+        field(name)?
+            .parse()
+            .map_err(|_| format!("{name} in mysql.wsrep_cluster_members is no UUID"))
+    };
     Ok(wsrep::ViewMember {
         uuid: uuid("node_uuid")?,
         cluster_uuid: uuid("cluster_uuid")?,
@@ -231,8 +307,8 @@ impl Answers {
             .get(name)
             .and_then(|rows| rows.first()?.get("json")?.as_deref())
             .ok_or_else(|| format!("the server did not report its {name}"))?;
-        let values: BTreeMap<String, Value> =
-            serde_json::from_str(json).map_err(|error| format!("the server's {name} are no JSON: {error}"))?;
+        let values: BTreeMap<String, Value> = serde_json::from_str(json)
+            .map_err(|error| format!("the server's {name} are no JSON: {error}"))?;
         let text = |(name, value)| match value {
             Value::String(text) => (name, text),
             other => (name, other.to_string()),
@@ -245,17 +321,20 @@ impl Answers {
     }
 
     fn text(&self, name: &str) -> Result<&str, String> {
-        self.optional(name).ok_or_else(|| format!("the server did not report {name}"))
+        self.optional(name)
+            .ok_or_else(|| format!("the server did not report {name}"))
     }
 
     fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, String> {
         let text = self.text(name)?;
-        text.parse().map_err(|_| format!("{name} is no number: {text}"))
+        text.parse()
+            .map_err(|_| format!("{name} is no number: {text}"))
     }
 
     fn parse<T: std::str::FromStr<Err: std::fmt::Display>>(&self, name: &str) -> Result<T, String> {
         let text = self.text(name)?;
-        text.parse().map_err(|error| format!("{name} is unreadable ({error}): {text}"))
+        text.parse()
+            .map_err(|error| format!("{name} is unreadable ({error}): {text}"))
     }
 
     fn switch(&self, name: &str) -> Result<bool, String> {
@@ -276,22 +355,50 @@ mod tests {
     #[test]
     fn an_unknown_value_of_read_only_counts_as_on() {
         let read_only = |value: &str| {
-            let text = ["gtid_binlog_pos", "gtid_binlog_state", "gtid_current_pos", "gtid_slave_pos"];
-            let all = VARIABLES.iter().map(|name| (*name, if text.contains(name) { "" } else { "1" }));
-            let all = all.chain([("version", "12.3.2-MariaDB"), ("wsrep_provider", "none"), ("read_only", value)]);
-            let variables = all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+            let text = [
+                "gtid_binlog_pos",
+                "gtid_binlog_state",
+                "gtid_current_pos",
+                "gtid_slave_pos",
+            ];
+            let all = VARIABLES
+                .iter()
+                .map(|name| (*name, if text.contains(name) { "" } else { "1" }));
+            let all = all.chain([
+                ("version", "12.3.2-MariaDB"),
+                ("wsrep_provider", "none"),
+                ("read_only", value),
+            ]);
+            let variables = all
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect();
             let json = |values: BTreeMap<String, String>| {
-                let row = Row::from([("json".to_owned(), Some(serde_json::to_string(&values).unwrap()))]);
+                let row = Row::from([(
+                    "json".to_owned(),
+                    Some(serde_json::to_string(&values).unwrap()),
+                )]);
                 vec![row]
             };
-            let status = STATUS.iter().map(|name| ((*name).to_owned(), "1".to_owned())).collect();
-            let sets = [("variables", json(variables)), ("status", json(status)), ("replicas", Vec::new())];
+            let status = STATUS
+                .iter()
+                .map(|name| ((*name).to_owned(), "1".to_owned()))
+                .collect();
+            let sets = [
+                ("variables", json(variables)),
+                ("status", json(status)),
+                ("replicas", Vec::new()),
+            ];
             let sets = sets.map(|(name, rows)| (name.to_owned(), rows)).into();
             read(&sets, Timestamp::UNIX_EPOCH).unwrap().read_only
         };
-        for (value, expected) in
-            [("OFF", false), ("0", false), ("ON", true), ("NO_LOCK", true), ("NO_LOCK_NO_ADMIN", true), ("SOON", true)]
-        {
+        for (value, expected) in [
+            ("OFF", false),
+            ("0", false),
+            ("ON", true),
+            ("NO_LOCK", true),
+            ("NO_LOCK_NO_ADMIN", true),
+            ("SOON", true),
+        ] {
             assert_eq!(read_only(value), expected, "{value}");
         }
     }

@@ -29,9 +29,19 @@ pub async fn instead(
         Fact::Unknown(why) => Some(why),
     };
     // No owner reference names the API group, so all of them are requested.
-    let older = ApiGroup::ALL.into_iter().filter(|group| *group != ApiGroup::MariaDb);
-    let older = older.map(|group| within(depth.pod_timeout, get_operator_view(api, group, &target.namespace, &target.name)));
-    let mut found = join_all(older).await.into_iter().filter_map(|found| found.known().ok()?.clone());
+    let older = ApiGroup::ALL
+        .into_iter()
+        .filter(|group| *group != ApiGroup::MariaDb);
+    let older = older.map(|group| {
+        within(
+            depth.pod_timeout,
+            get_operator_view(api, group, &target.namespace, &target.name),
+        )
+    });
+    let mut found = join_all(older)
+        .await
+        .into_iter()
+        .filter_map(|found| found.known().ok()?.clone());
     match (found.next(), why) {
         (Some(view), _) => Ok(with_jobs(api, view, depth).await),
         (None, None) => {
@@ -39,8 +49,14 @@ pub async fn instead(
             Err(deployments::instead_of(api, scope, Some(&target.name), not_found).await)
         }
         (None, Some(why)) => {
-            let message = format!("{}; whether a MariaDB object has the name is not known: {why}", not_found.message);
-            Err(Failure { message, ..not_found })
+            let message = format!(
+                "{}; whether a MariaDB object has the name is not known: {why}",
+                not_found.message
+            );
+            Err(Failure {
+                message,
+                ..not_found
+            })
         }
     }
 }
@@ -49,13 +65,27 @@ pub async fn instead(
 async fn with_jobs(api: &Api, view: OperatorView, depth: Depth) -> Unmade {
     let taken = depth.clock.now();
     let failed_jobs = jobs::failing(api, &view, taken, depth.pod_timeout).await;
-    Unmade { taken, view, failed_jobs }
+    Unmade {
+        taken,
+        view,
+        failed_jobs,
+    }
 }
 
 /// The error for commands that require a StatefulSet.
 pub fn no_cluster(unmade: &Unmade) -> Failure {
     let view = &unmade.view;
-    let message = format!("MariaDB {} in namespace {} has no StatefulSet: {}", view.name, view.namespace, view.says());
-    let describe = format!("kubectl -n {} describe mariadbs.{} {}", view.namespace, view.group.name(), view.name);
+    let message = format!(
+        "MariaDB {} in namespace {} has no StatefulSet: {}",
+        view.name,
+        view.namespace,
+        view.says()
+    );
+    let describe = format!(
+        "kubectl -n {} describe mariadbs.{} {}",
+        view.namespace,
+        view.group.name(),
+        view.name
+    );
     Failure::new(Kind::NotFound, message).hint(describe)
 }

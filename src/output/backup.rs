@@ -76,11 +76,16 @@ pub struct Restored {
 
 impl StoredBackup {
     fn size(&self) -> String {
-        self.size_bytes.map_or_else(|| "unknown".to_owned(), |size| Bytes(size).to_string())
+        self.size_bytes
+            .map_or_else(|| "unknown".to_owned(), |size| Bytes(size).to_string())
     }
 
     fn cluster(&self) -> Option<String> {
-        Some(format!("{}/{}", self.namespace.as_ref()?, self.name.as_ref()?))
+        Some(format!(
+            "{}/{}",
+            self.namespace.as_ref()?,
+            self.name.as_ref()?
+        ))
     }
 
     #[must_use]
@@ -128,9 +133,22 @@ pub struct RanBackup {
 
 impl RanBackup {
     #[must_use]
-    pub fn new(target: &Target, kind: BackupKind, object: &str, job: Option<String>, took: Duration) -> Self {
+    pub fn new(
+        target: &Target,
+        kind: BackupKind,
+        object: &str,
+        job: Option<String>,
+        took: Duration,
+    ) -> Self {
         let Target { namespace, name } = target.clone();
-        Self { namespace, name, object_kind: kind.name(), object: object.to_owned(), job, seconds: took.as_secs() }
+        Self {
+            namespace,
+            name,
+            object_kind: kind.name(),
+            object: object.to_owned(),
+            job,
+            seconds: took.as_secs(),
+        }
     }
 }
 
@@ -145,7 +163,9 @@ impl Screen for RanBackup {
             duration(self.seconds),
             self.object_kind,
             self.object,
-            self.job.as_ref().map_or_else(String::new, |job| format!(" (Job {job})"))
+            self.job
+                .as_ref()
+                .map_or_else(String::new, |job| format!(" (Job {job})"))
         );
         out.hanging(Vec::new(), Label::Good, &text);
     }
@@ -203,8 +223,14 @@ impl BackupList {
         let made = |file: &Stored| file.backup.as_ref().map_or(file.modified, Backup::as_of);
         files.sort_by(|a, b| made(b).cmp(&made(a)).then_with(|| a.name.cmp(&b.name)));
         let place = |name: &str| match folder {
-            Place::Claim(on) => Place::Claim(OnClaim { claim: on.claim.clone(), file: Some(name.to_owned()) }),
-            Place::Bucket { bucket, .. } => Place::Bucket { bucket: bucket.clone(), key: name.to_owned() },
+            Place::Claim(on) => Place::Claim(OnClaim {
+                claim: on.claim.clone(),
+                file: Some(name.to_owned()),
+            }),
+            Place::Bucket { bucket, .. } => Place::Bucket {
+                bucket: bucket.clone(),
+                key: name.to_owned(),
+            },
             Place::Local(folder) => Place::Local(folder.join(name)),
             Place::Snapshot(_) => Place::Snapshot(name.to_owned()),
         };
@@ -213,7 +239,12 @@ impl BackupList {
             match &stored.backup {
                 Some(backup) => {
                     let has_its_size = stored.size_bytes == backup.dump.size_bytes;
-                    backups.push(ListedBackup::new(&place(&stored.name), backup, has_its_size, now));
+                    backups.push(ListedBackup::new(
+                        &place(&stored.name),
+                        backup,
+                        has_its_size,
+                        now,
+                    ));
                 }
                 None => others.push(OtherFile {
                     age_seconds: now.as_second() - stored.modified.as_second(),
@@ -223,14 +254,22 @@ impl BackupList {
                 }),
             }
         }
-        Self { folder: folder.to_string(), backups, others }
+        Self {
+            folder: folder.to_string(),
+            backups,
+            others,
+        }
     }
 }
 
 impl ListedBackup {
     fn new(place: &Place, backup: &Backup, has_its_size: bool, now: Timestamp) -> Self {
         let age_seconds = now.as_second() - backup.as_of().as_second();
-        Self { has_its_size, age_seconds, backup: StoredBackup::new(place, backup) }
+        Self {
+            has_its_size,
+            age_seconds,
+            backup: StoredBackup::new(place, backup),
+        }
     }
 }
 
@@ -239,7 +278,10 @@ impl Screen for BackupList {
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
         if self.backups.is_empty() && self.others.is_empty() {
-            let text = format!("No backups in {0}: `kubectl mariadb backup create --to {0}` makes one.", self.folder);
+            let text = format!(
+                "No backups in {0}: `kubectl mariadb backup create --to {0}` makes one.",
+                self.folder
+            );
             return out.hanging(Vec::new(), Label::Plain, &text);
         }
         if self.backups.is_empty() {
@@ -249,16 +291,35 @@ impl Screen for BackupList {
         let columns = heads.map(|head| Column { head, yields: 0 });
         let row = |listed: &ListedBackup| {
             let backup = &listed.backup;
-            let name = backup.file.rsplit('/').next().unwrap_or_default().to_owned();
+            let name = backup
+                .file
+                .rsplit('/')
+                .next()
+                .unwrap_or_default()
+                .to_owned();
             let size = backup.size();
-            let names: Vec<&str> = backup.databases.iter().map(|database| database.name.as_str()).collect();
+            let names: Vec<&str> = backup
+                .databases
+                .iter()
+                .map(|database| database.name.as_str())
+                .collect();
             vec![
                 Span::plain(name),
                 Span::plain(backup.cluster().unwrap_or_else(|| "?".to_owned())),
                 Span::plain(backup.method),
-                Span::plain(duration(u64::try_from(listed.age_seconds).unwrap_or_default())),
-                if listed.has_its_size { Span::plain(size) } else { Span::new(Label::Error, "incomplete") },
-                Span::plain(if names.is_empty() { "all".to_owned() } else { names_of(&names) }),
+                Span::plain(duration(
+                    u64::try_from(listed.age_seconds).unwrap_or_default(),
+                )),
+                if listed.has_its_size {
+                    Span::plain(size)
+                } else {
+                    Span::new(Label::Error, "incomplete")
+                },
+                Span::plain(if names.is_empty() {
+                    "all".to_owned()
+                } else {
+                    names_of(&names)
+                }),
             ]
         };
         out.table(&columns, &self.backups.iter().map(row).collect::<Vec<_>>());
@@ -266,7 +327,10 @@ impl Screen for BackupList {
     }
 
     fn names(&self) -> Vec<String> {
-        self.backups.iter().map(|listed| listed.backup.file.clone()).collect()
+        self.backups
+            .iter()
+            .map(|listed| listed.backup.file.clone())
+            .collect()
     }
 
     fn exit(&self) -> Exit {
@@ -279,12 +343,25 @@ impl BackupList {
         if self.others.is_empty() {
             return;
         }
-        out.hanging(Vec::new(), Label::Plain, "Without a description (`backup verify --level start` tests one):");
+        out.hanging(
+            Vec::new(),
+            Label::Plain,
+            "Without a description (`backup verify --level start` tests one):",
+        );
         let columns = ["FILE", "AGE", "SIZE", "STATE"].map(|head| Column { head, yields: 0 });
         let row = |other: &OtherFile| {
             let age = duration(u64::try_from(other.age_seconds).unwrap_or_default());
-            let state = if other.incomplete { Span::new(Label::Error, "incomplete") } else { Span::plain("unverified") };
-            vec![Span::plain(other.name.clone()), Span::plain(age), Span::plain(Bytes(other.size_bytes).to_string()), state]
+            let state = if other.incomplete {
+                Span::new(Label::Error, "incomplete")
+            } else {
+                Span::plain("unverified")
+            };
+            vec![
+                Span::plain(other.name.clone()),
+                Span::plain(age),
+                Span::plain(Bytes(other.size_bytes).to_string()),
+                state,
+            ]
         };
         out.table(&columns, &self.others.iter().map(row).collect::<Vec<_>>());
     }
@@ -294,7 +371,9 @@ impl Screen for StoredBackup {
     const KIND: &'static str = "Backup";
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
-        let of = self.cluster().map_or_else(String::new, |cluster| format!(" of {cluster}"));
+        let of = self
+            .cluster()
+            .map_or_else(String::new, |cluster| format!(" of {cluster}"));
         let text = format!("{} is a complete {} backup{of}", self.file, self.method);
         out.hanging(Vec::new(), Label::Good, &text);
         let tables = |database: &Database| match database.tables {
@@ -302,8 +381,11 @@ impl Screen for StoredBackup {
             tables => format!("{} ({tables} tables)", database.name),
         };
         let databases: Vec<String> = self.databases.iter().map(tables).collect();
-        let server =
-            self.pod.as_ref().zip(self.server_version.as_ref()).map(|(pod, version)| format!("{pod}, MariaDB {version}"));
+        let server = self
+            .pod
+            .as_ref()
+            .zip(self.server_version.as_ref())
+            .map(|(pod, version)| format!("{pod}, MariaDB {version}"));
         let restored = self.restored.as_ref().map(|Restored { seconds, tables, rows, position }| {
             let at = position.as_ref().map_or_else(String::new, |position| format!("; position in its files: {position}"));
             format!(
@@ -316,22 +398,40 @@ impl Screen for StoredBackup {
             (
                 "as of",
                 Label::Plain,
-                Some(if server.is_some() { self.as_of.clone() } else { format!("{} or earlier", self.as_of) }),
+                Some(if server.is_some() {
+                    self.as_of.clone()
+                } else {
+                    format!("{} or earlier", self.as_of)
+                }),
             ),
             ("databases", Label::Plain, listed(&databases, ", ")),
             ("size", Label::Plain, Some(self.size())),
             ("server", Label::Plain, server),
-            ("GTID", Label::Plain, Some(self.gtid.clone().unwrap_or_else(|| "not known".to_owned()))),
-            ("Galera", Label::Plain, self.galera_position.as_ref().map(|position| format!("at least {position}"))),
+            (
+                "GTID",
+                Label::Plain,
+                Some(self.gtid.clone().unwrap_or_else(|| "not known".to_owned())),
+            ),
+            (
+                "Galera",
+                Label::Plain,
+                self.galera_position
+                    .as_ref()
+                    .map(|position| format!("at least {position}")),
+            ),
             ("left out", Label::Warning, listed(&self.left_out, "; ")),
             (
                 "prepared",
                 Label::Good,
-                self.prepared_seconds.map(|seconds| format!("in {}; no server was started", duration(seconds))),
+                self.prepared_seconds
+                    .map(|seconds| format!("in {}; no server was started", duration(seconds))),
             ),
             ("restored", Label::Good, restored),
         ];
-        for (name, label, value) in facts.into_iter().filter_map(|(name, label, value)| Some((name, label, value?))) {
+        for (name, label, value) in facts
+            .into_iter()
+            .filter_map(|(name, label, value)| Some((name, label, value?)))
+        {
             out.hanging(vec![Span::plain(format!("  {name:<10} "))], label, &value);
         }
     }

@@ -64,7 +64,15 @@ pub struct ScheduleStatus {
 }
 
 impl From<Schedule> for ScheduleStatus {
-    fn from(Schedule { object, cron, storage, last_success, state }: Schedule) -> Self {
+    fn from(
+        Schedule {
+            object,
+            cron,
+            storage,
+            last_success,
+            state,
+        }: Schedule,
+    ) -> Self {
         let (state, problem) = match state {
             ScheduleState::Ok => ("ok", None),
             ScheduleState::Pending => ("pending", None),
@@ -73,38 +81,88 @@ impl From<Schedule> for ScheduleStatus {
             ScheduleState::Failed(why) => ("failed", Some(why)),
             ScheduleState::Late(why) => ("late", Some(why)),
         };
-        Self { object, cron, storage, last_success, state, problem }
+        Self {
+            object,
+            cron,
+            storage,
+            last_success,
+            state,
+            problem,
+        }
     }
 }
 
 impl BackupSummary {
     /// `named`: the backup of `--from`.
     #[must_use]
-    pub fn new(seen: &Snapshot, cron_jobs: &Fact<Vec<BackupCronJob>>, named: Option<(String, Backup)>) -> Self {
+    pub fn new(
+        seen: &Snapshot,
+        cron_jobs: &Fact<Vec<BackupCronJob>>,
+        named: Option<(String, Backup)>,
+    ) -> Self {
         let (objects, now) = (&seen.objects, seen.taken);
-        let operated = objects.manager.operator().map(|operator| operator.backups.known());
+        let operated = objects
+            .manager
+            .operator()
+            .map(|operator| operator.backups.known());
         let of_operator = || operated.into_iter().flatten().flatten();
-        let schedules = of_operator().map(|backup| Schedule::of_operator(backup, objects.manager.view(), now));
-        let schedules = schedules.chain(cron_jobs.known().into_iter().flatten().map(|job| Schedule::of_cron_job(job, now)));
-        let recorded = objects.undertaking.known().ok().and_then(|journal| journal.backup.clone());
-        let window = named.or_else(|| recorded.and_then(|last| Some((last.place, *last.description?)))).map(|(place, backup)| {
-            // The clock of the server may be ahead.
-            let limit = window(seen, &Backup { ended: backup.ended.min(now), ..backup.clone() }, now)
+        let schedules =
+            of_operator().map(|backup| Schedule::of_operator(backup, objects.manager.view(), now));
+        let schedules = schedules.chain(
+            cron_jobs
+                .known()
+                .into_iter()
+                .flatten()
+                .map(|job| Schedule::of_cron_job(job, now)),
+        );
+        let recorded = objects
+            .undertaking
+            .known()
+            .ok()
+            .and_then(|journal| journal.backup.clone());
+        let window = named
+            .or_else(|| recorded.and_then(|last| Some((last.place, *last.description?))))
+            .map(|(place, backup)| {
+                // The clock of the server may be ahead.
+                let limit = window(
+                    seen,
+                    &Backup {
+                        ended: backup.ended.min(now),
+                        ..backup.clone()
+                    },
+                    now,
+                )
                 .err()
                 .map(|failure| failure.message);
-            RestoreWindow {
-                backup: place,
-                from: backup.as_of(),
-                until: if limit.is_some() { backup.as_of() } else { now },
-                limit,
-            }
+                RestoreWindow {
+                    backup: place,
+                    from: backup.as_of(),
+                    until: if limit.is_some() { backup.as_of() } else { now },
+                    limit,
+                }
+            });
+        let logs = seen.members.values().find_map(|member| {
+            member
+                .server
+                .known()
+                .ok()?
+                .binlog
+                .start
+                .as_ref()?
+                .known()
+                .err()
         });
-        let logs = seen.members.values().find_map(|member| member.server.known().ok()?.binlog.start.as_ref()?.known().err());
         let unread = [
             ("the journal", objects.undertaking.known().err()),
             ("CronJobs", cron_jobs.known().err()),
-            ("the backups of mariadb-operator", operated.and_then(Result::err)),
-            ("their Jobs", of_operator().find_map(|backup| backup.runs.known().err())),
+            (
+                "the backups of mariadb-operator",
+                operated.and_then(Result::err),
+            ),
+            (
+                "their Jobs",
+                of_operator().find_map(|backup| backup.runs.known().err()),
+            ),
             ("the beginning of a binary log", logs),
         ];
         Self {
@@ -114,30 +172,59 @@ impl BackupSummary {
             last_backup: seen.last_backup().map(Into::into),
             window,
             schedules: schedules.map(Into::into).collect(),
-            unread: unread.into_iter().filter_map(|(what, why)| Some(format!("{what}: {}", why?))).collect(),
+            unread: unread
+                .into_iter()
+                .filter_map(|(what, why)| Some(format!("{what}: {}", why?)))
+                .collect(),
         }
     }
 
     /// When the newest backup was made, and where it is or what has made it.
     fn newest(&self) -> Option<(Timestamp, &str)> {
-        let scheduled = self.schedules.iter().filter_map(|schedule| Some((schedule.last_success?, schedule.object.as_str())));
-        scheduled.chain(self.last_backup.iter().map(|last| (last.as_of, last.place.as_str()))).max()
+        let scheduled = self
+            .schedules
+            .iter()
+            .filter_map(|schedule| Some((schedule.last_success?, schedule.object.as_str())));
+        scheduled
+            .chain(
+                self.last_backup
+                    .iter()
+                    .map(|last| (last.as_of, last.place.as_str())),
+            )
+            .max()
     }
 
     fn show_schedules(&self, out: &mut Styled) {
-        let columns = ["SCHEDULE", "CRON", "STATE", "LAST SUCCESS", "STORAGE"].map(|head| Column { head, yields: 0 });
+        let columns = ["SCHEDULE", "CRON", "STATE", "LAST SUCCESS", "STORAGE"]
+            .map(|head| Column { head, yields: 0 });
         let row = |schedule: &ScheduleStatus| {
             vec![
                 Span::plain(&schedule.object),
                 Span::plain(schedule.cron.as_deref().unwrap_or("once")),
-                Span::new(if schedule.problem.is_some() { Label::Error } else { Label::Plain }, schedule.state),
-                Span::plain(schedule.last_success.map_or_else(|| "none".to_owned(), |at| format!("{} ago", age(at, self.taken)))),
+                Span::new(
+                    if schedule.problem.is_some() {
+                        Label::Error
+                    } else {
+                        Label::Plain
+                    },
+                    schedule.state,
+                ),
+                Span::plain(schedule.last_success.map_or_else(
+                    || "none".to_owned(),
+                    |at| format!("{} ago", age(at, self.taken)),
+                )),
                 Span::plain(schedule.storage.as_deref().unwrap_or("?")),
             ]
         };
         out.end_line();
-        out.table(&columns, &self.schedules.iter().map(row).collect::<Vec<_>>());
-        for (object, problem) in self.schedules.iter().filter_map(|schedule| Some((&schedule.object, schedule.problem.as_ref()?)))
+        out.table(
+            &columns,
+            &self.schedules.iter().map(row).collect::<Vec<_>>(),
+        );
+        for (object, problem) in self
+            .schedules
+            .iter()
+            .filter_map(|schedule| Some((&schedule.object, schedule.problem.as_ref()?)))
         {
             out.hanging(Vec::new(), Label::Error, &format!("{object}: {problem}"));
         }
@@ -153,7 +240,9 @@ impl Screen for BackupSummary {
     const KIND: &'static str = "BackupSummary";
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
-        let Self { namespace, name, .. } = self;
+        let Self {
+            namespace, name, ..
+        } = self;
         match self.newest() {
             Some((at, place)) => out.hanging(
                 Vec::new(),
@@ -166,29 +255,52 @@ impl Screen for BackupSummary {
                 &format!("No backup of {namespace}/{name} is known: `kubectl mariadb backup create {name}` makes one."),
             ),
         }
-        if let Some(RestoreWindow { backup, from, limit, .. }) = &self.window {
+        if let Some(RestoreWindow {
+            backup,
+            from,
+            limit,
+            ..
+        }) = &self.window
+        {
             let text = match limit {
-                None => format!("With {backup} and --to-time, any second from {from} until now can be restored."),
+                None => format!(
+                    "With {backup} and --to-time, any second from {from} until now can be restored."
+                ),
                 Some(why) => format!("With {backup}, only {from} can be restored, because {why}."),
             };
             out.hanging(Vec::new(), Label::Plain, &text);
         }
         if self.schedules.is_empty() {
-            out.hanging(Vec::new(), Label::Warning, "No schedule was found in this namespace.");
+            out.hanging(
+                Vec::new(),
+                Label::Warning,
+                "No schedule was found in this namespace.",
+            );
         } else {
             self.show_schedules(out);
         }
         for unread in &self.unread {
-            out.hanging(Vec::new(), Label::Warning, &format!("Could not read {unread}"));
+            out.hanging(
+                Vec::new(),
+                Label::Warning,
+                &format!("Could not read {unread}"),
+            );
         }
     }
 
     fn names(&self) -> Vec<String> {
-        self.schedules.iter().map(|schedule| schedule.object.clone()).collect()
+        self.schedules
+            .iter()
+            .map(|schedule| schedule.object.clone())
+            .collect()
     }
 
     fn exit(&self) -> Exit {
-        if self.schedules.iter().any(|schedule| schedule.problem.is_some()) {
+        if self
+            .schedules
+            .iter()
+            .any(|schedule| schedule.problem.is_some())
+        {
             Exit::Unhealthy
         } else if self.unread.is_empty() {
             self.newest().map_or(Exit::Unhealthy, |_| Exit::Ok)

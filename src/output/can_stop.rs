@@ -73,7 +73,10 @@ pub struct CanStopReason {
 
 impl From<&StopReason> for CanStopReason {
     fn from(reason: &StopReason) -> Self {
-        Self { weight: reason.weight, text: reason.text.clone() }
+        Self {
+            weight: reason.weight,
+            text: reason.text.clone(),
+        }
     }
 }
 
@@ -106,15 +109,31 @@ impl CanStopCluster {
 impl CanStop {
     /// `forbidden`: facts are unknown because a permission is missing.
     #[must_use]
-    pub fn new(question: String, clusters: Vec<CanStopCluster>, notes: Vec<String>, forbidden: bool) -> Self {
-        let answer = clusters.iter().map(|cluster| cluster.answer).max().unwrap_or(Answer::Yes);
+    pub fn new(
+        question: String,
+        clusters: Vec<CanStopCluster>,
+        notes: Vec<String>,
+        forbidden: bool,
+    ) -> Self {
+        let answer = clusters
+            .iter()
+            .map(|cluster| cluster.answer)
+            .max()
+            .unwrap_or(Answer::Yes);
         let exit = match answer {
             Answer::Yes => Exit::Ok,
             Answer::No => Exit::Refused,
             Answer::Unknown if forbidden => Exit::Forbidden,
             Answer::Unknown => Exit::Unobserved,
         };
-        Self { question, answer, exit_code: exit.code(), clusters, notes, exit }
+        Self {
+            question,
+            answer,
+            exit_code: exit.code(),
+            clusters,
+            notes,
+            exit,
+        }
     }
 }
 
@@ -135,26 +154,57 @@ impl Screen for CanStop {
         let what = match (self.answer, pods) {
             (_, 0) => format!(": no MariaDB server runs on {}", self.question),
             (Answer::Yes, _) => format!(": {} can be stopped now", self.question),
-            (Answer::Unknown, _) => format!(": whether {} can be stopped is not known", self.question),
+            (Answer::Unknown, _) => {
+                format!(": whether {} can be stopped is not known", self.question)
+            }
             (Answer::No, _) => format!(": {} must not be stopped now", self.question),
         };
         out.hanging(vec![Span::new(label, text)], Label::Plain, &what);
         let several = self.clusters.len() > 1;
         for cluster in &self.clusters {
-            reasons(&cluster.reasons, several.then(|| format!("{}/{}", cluster.namespace, cluster.name)).as_deref(), out);
+            reasons(
+                &cluster.reasons,
+                several
+                    .then(|| format!("{}/{}", cluster.namespace, cluster.name))
+                    .as_deref(),
+                out,
+            );
         }
         if pods > 0 {
             out.end_line();
             let columns = [
-                Column { head: "POD", yields: 0 },
-                Column { head: "CLUSTER", yields: 2 },
-                Column { head: "ROLE", yields: 0 },
-                Column { head: "STATE", yields: 0 },
-                Column { head: "NODE", yields: 1 },
-                Column { head: "STOP", yields: 0 },
+                Column {
+                    head: "POD",
+                    yields: 0,
+                },
+                Column {
+                    head: "CLUSTER",
+                    yields: 2,
+                },
+                Column {
+                    head: "ROLE",
+                    yields: 0,
+                },
+                Column {
+                    head: "STATE",
+                    yields: 0,
+                },
+                Column {
+                    head: "NODE",
+                    yields: 1,
+                },
+                Column {
+                    head: "STOP",
+                    yields: 0,
+                },
             ];
             out.table(&columns, &self.rows());
-            if self.clusters.iter().flat_map(|cluster| &cluster.pods).any(|pod| !pod.reasons.is_empty()) {
+            if self
+                .clusters
+                .iter()
+                .flat_map(|cluster| &cluster.pods)
+                .any(|pod| !pod.reasons.is_empty())
+            {
                 out.end_line();
             }
         }
@@ -169,7 +219,9 @@ impl Screen for CanStop {
     /// The pods that can be stopped.
     fn names(&self) -> Vec<String> {
         let pods = self.clusters.iter().flat_map(|cluster| &cluster.pods);
-        pods.filter(|_| self.answer == Answer::Yes).map(|pod| format!("pod/{}", pod.name)).collect()
+        pods.filter(|_| self.answer == Answer::Yes)
+            .map(|pod| format!("pod/{}", pod.name))
+            .collect()
     }
 
     fn exit(&self) -> Exit {
@@ -190,7 +242,10 @@ impl CanStop {
                 Span::new(label, text),
             ]
         };
-        self.clusters.iter().flat_map(|cluster| cluster.pods.iter().map(move |pod| row(cluster, pod))).collect()
+        self.clusters
+            .iter()
+            .flat_map(|cluster| cluster.pods.iter().map(move |pod| row(cluster, pod)))
+            .collect()
     }
 }
 
@@ -205,6 +260,10 @@ fn reasons(reasons: &[CanStopReason], about: Option<&str>, out: &mut Styled) {
             Weight::Note => ("note    ", Label::Faint),
         };
         let about = about.map(|about| format!("{about}: ")).unwrap_or_default();
-        out.hanging(vec![Span::new(label, mark)], Label::Plain, &format!("{about}{}", reason.text));
+        out.hanging(
+            vec![Span::new(label, mark)],
+            Label::Plain,
+            &format!("{about}{}", reason.text),
+        );
     }
 }

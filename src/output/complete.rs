@@ -25,12 +25,17 @@ impl Completions {
     #[must_use]
     pub fn new(mut candidates: Vec<Suggestion>, begun: &str, otherwise: Otherwise) -> Self {
         candidates.retain(|candidate| candidate.word.starts_with(begun));
-        Self { candidates, otherwise }
+        Self {
+            candidates,
+            otherwise,
+        }
     }
 
     /// Writes the lines. A closed pipe is no error.
     pub fn write(&self, to: &mut dyn Write) -> Exit {
-        let _ = to.write_all(self.text().as_bytes()).and_then(|()| to.flush());
+        let _ = to
+            .write_all(self.text().as_bytes())
+            .and_then(|()| to.flush());
         Exit::Ok
     }
 
@@ -55,10 +60,16 @@ mod tests {
 
     #[test]
     fn words_that_fit_are_lines_and_the_last_says_what_else() {
-        let candidates =
-            vec![Suggestion::new("status", "what\tis\ntrue"), Suggestion::new("sql", ""), Suggestion::new("wait", "")];
+        let candidates = vec![
+            Suggestion::new("status", "what\tis\ntrue"),
+            Suggestion::new("sql", ""),
+            Suggestion::new("wait", ""),
+        ];
         let answer = Completions::new(candidates, "s", Otherwise::Nothing);
         assert_eq!(answer.text(), "status\twhat is true\nsql\n:4\n");
-        assert_eq!(Completions::new(Vec::new(), "", Otherwise::Files).text(), ":0\n");
+        assert_eq!(
+            Completions::new(Vec::new(), "", Otherwise::Files).text(),
+            ":0\n"
+        );
     }
 }

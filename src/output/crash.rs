@@ -23,7 +23,9 @@ pub fn exit_on_panic() {
     let terminal = Mutex::new(io::stderr().is_terminal().then(TerminalGuard::at_end));
     std::panic::set_hook(Box::new(move |panic| {
         // First, or the message would vanish with the live screen.
-        let _ = io::stdout().write_all(live::end_any().as_bytes()).and_then(|()| io::stdout().flush());
+        let _ = io::stdout()
+            .write_all(live::end_any().as_bytes())
+            .and_then(|()| io::stdout().flush());
         report(panic);
         let _ = writeln!(io::stderr(), "{HINT}");
         drop(terminal.lock().map(|mut guard| guard.take()));

@@ -35,23 +35,46 @@ impl SavedTransactions {
     pub fn none(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Self {
         let Target { namespace, name } = seen.target.clone();
         let (pod, primary) = (seen.pod_name(ordinal), seen.pod_name(primary));
-        Self { namespace, name, pod, primary, file: None, transactions: 0, gtids: Vec::new() }
+        Self {
+            namespace,
+            name,
+            pod,
+            primary,
+            file: None,
+            transactions: 0,
+            gtids: Vec::new(),
+        }
     }
 
     #[must_use]
     pub fn with(self, file: &Path, extracted: &Extracted) -> Self {
         let gtids = extracted.ranges.iter().map(ToString::to_string).collect();
-        Self { file: Some(file.display().to_string()), transactions: extracted.count, gtids, ..self }
+        Self {
+            file: Some(file.display().to_string()),
+            transactions: extracted.count,
+            gtids,
+            ..self
+        }
     }
 
     #[must_use]
     pub fn summary(&self) -> String {
-        let Self { pod, primary, transactions, .. } = self;
+        let Self {
+            pod,
+            primary,
+            transactions,
+            ..
+        } = self;
         let Some(file) = &self.file else {
-            return format!("The binary log of {pod} has no transaction that {primary} lacks; no file was created.");
+            return format!(
+                "The binary log of {pod} has no transaction that {primary} lacks; no file was created."
+            );
         };
         let plural = if *transactions == 1 { "" } else { "s" };
-        format!("Saved {transactions} transaction{plural} of {pod} ({}) to {file}", self.gtids.join(", "))
+        format!(
+            "Saved {transactions} transaction{plural} of {pod} ({}) to {file}",
+            self.gtids.join(", ")
+        )
     }
 }
 

@@ -49,7 +49,9 @@ impl Screen for Explanation {
     fn screen(&self, _wide: bool, out: &mut Styled) {
         match self.severity {
             Some(level) => {
-                out.add(Label::Heading, self.code.as_str()).plain(" ").add(level.into(), level.name());
+                out.add(Label::Heading, self.code.as_str())
+                    .plain(" ")
+                    .add(level.into(), level.name());
                 out.plain(format!(": {}", self.title));
             }
             None => {
@@ -84,17 +86,47 @@ impl Screen for ExplanationList {
     const KIND: &'static str = "ExplanationList";
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
-        let columns =
-            [Column { head: "CODE", yields: 0 }, Column { head: "SEVERITY", yields: 0 }, Column { head: "TITLE", yields: 0 }];
+        let columns = [
+            Column {
+                head: "CODE",
+                yields: 0,
+            },
+            Column {
+                head: "SEVERITY",
+                yields: 0,
+            },
+            Column {
+                head: "TITLE",
+                yields: 0,
+            },
+        ];
         let findings = self.items.iter().filter_map(|item| {
             let level = item.severity?;
-            Some(vec![Span::plain(&item.code), Span::new(level.into(), level.name()), Span::plain(&item.title)])
+            Some(vec![
+                Span::plain(&item.code),
+                Span::new(level.into(), level.name()),
+                Span::plain(&item.title),
+            ])
         });
         out.table(&columns, &findings.collect::<Vec<_>>());
         out.end_line();
         let exits = self.items.iter().filter(|item| item.severity.is_none());
-        let columns = [Column { head: "EXIT", yields: 0 }, Column { head: "MEANING", yields: 0 }];
-        out.table(&columns, &exits.map(|item| vec![Span::plain(&item.code), Span::plain(&item.explanation)]).collect::<Vec<_>>());
+        let columns = [
+            Column {
+                head: "EXIT",
+                yields: 0,
+            },
+            Column {
+                head: "MEANING",
+                yields: 0,
+            },
+        ];
+        out.table(
+            &columns,
+            &exits
+                .map(|item| vec![Span::plain(&item.code), Span::plain(&item.explanation)])
+                .collect::<Vec<_>>(),
+        );
     }
 
     fn names(&self) -> Vec<String> {

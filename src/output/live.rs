@@ -19,7 +19,11 @@ static IS_SHOWN: AtomicBool = AtomicBool::new(false);
 
 /// As [`Live::end`], for a process that is about to exit.
 pub(super) fn end_any() -> &'static str {
-    if IS_SHOWN.load(Ordering::Relaxed) { END } else { "" }
+    if IS_SHOWN.load(Ordering::Relaxed) {
+        END
+    } else {
+        ""
+    }
 }
 
 /// What is on the screen now.
@@ -41,7 +45,11 @@ impl Live {
         if self.lines.is_empty() {
             out.push_str("\x1b[2J");
         }
-        for (row, line) in lines.iter().enumerate().filter(|(row, line)| self.lines.get(*row) != Some(*line)) {
+        for (row, line) in lines
+            .iter()
+            .enumerate()
+            .filter(|(row, line)| self.lines.get(*row) != Some(*line))
+        {
             // Erased first: behind a line as long as the screen, its last character would be erased, too.
             out.push_str(&format!("\x1b[{};1H\x1b[2K{line}", row + 1));
         }
@@ -65,7 +73,11 @@ impl Live {
     /// What to write to get the normal screen back.
     pub fn end(&mut self) -> &'static str {
         IS_SHOWN.store(false, Ordering::Relaxed);
-        if std::mem::take(&mut self.begun) { END } else { "" }
+        if std::mem::take(&mut self.begun) {
+            END
+        } else {
+            ""
+        }
     }
 }
 
@@ -77,7 +89,9 @@ fn fit(text: &str, height: Option<u16>) -> Vec<String> {
         let last = lines.pop().unwrap_or_default();
         let hidden = lines.len() - (room - 2);
         lines.truncate(room - 2);
-        lines.push(format!("… {hidden} more lines: enlarge the window, or select fewer clusters"));
+        lines.push(format!(
+            "… {hidden} more lines: enlarge the window, or select fewer clusters"
+        ));
         lines.push(last);
     }
     lines
@@ -91,10 +105,21 @@ mod tests {
     fn only_what_differs_is_written_and_nothing_when_nothing_does() {
         let mut live = Live::default();
         let first = live.show("one\ntwo\nthree\n", Some(10));
-        assert!(first.contains(BEGIN) && first.contains("\x1b[2J") && first.contains("\x1b[3;1H\x1b[2Kthree"), "{first:?}");
+        assert!(
+            first.contains(BEGIN)
+                && first.contains("\x1b[2J")
+                && first.contains("\x1b[3;1H\x1b[2Kthree"),
+            "{first:?}"
+        );
         assert_eq!(live.show("one\ntwo\nthree\n", Some(10)), "");
-        assert_eq!(live.show("one\n2\nthree\n", Some(10)), "\x1b[?2026h\x1b[2;1H\x1b[2K2\x1b[?2026l");
-        assert_eq!(live.show("one\n", Some(10)), "\x1b[?2026h\x1b[2;1H\x1b[J\x1b[?2026l");
+        assert_eq!(
+            live.show("one\n2\nthree\n", Some(10)),
+            "\x1b[?2026h\x1b[2;1H\x1b[2K2\x1b[?2026l"
+        );
+        assert_eq!(
+            live.show("one\n", Some(10)),
+            "\x1b[?2026h\x1b[2;1H\x1b[J\x1b[?2026l"
+        );
         assert_eq!(live.end(), END);
         assert_eq!(live.end(), "");
     }
@@ -104,14 +129,22 @@ mod tests {
         let mut live = Live::default();
         live.show("one\ntwo\n", Some(10));
         live.forget();
-        assert!(live.show("one\ntwo\n", Some(10)).contains("\x1b[2J\x1b[1;1H\x1b[2Kone"));
+        assert!(
+            live.show("one\ntwo\n", Some(10))
+                .contains("\x1b[2J\x1b[1;1H\x1b[2Kone")
+        );
     }
 
     #[test]
     fn a_low_window_shows_the_beginning_and_the_last_line() {
         assert_eq!(
             fit("1\n2\n3\n4\n5\nkeys", Some(4)),
-            ["1", "2", "… 3 more lines: enlarge the window, or select fewer clusters", "keys"]
+            [
+                "1",
+                "2",
+                "… 3 more lines: enlarge the window, or select fewer clusters",
+                "keys"
+            ]
         );
         assert_eq!(fit("1\n2\nkeys", Some(3)).len(), 3);
     }

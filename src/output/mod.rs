@@ -68,7 +68,9 @@ pub fn stop(process: &mut Process, stop: &EarlyExit) -> Exit {
     };
     let colour = style::colour(Colour::Auto, &process.env, terminal);
     // A closed pipe is no error.
-    let _ = stream.write_all(stop.text(colour).as_bytes()).and_then(|()| stream.flush());
+    let _ = stream
+        .write_all(stop.text(colour).as_bytes())
+        .and_then(|()| stream.flush());
     exit
 }
 
@@ -119,7 +121,8 @@ impl Printer {
 
     /// Shows the output. A closed pipe is no failure: the exit code stays that of the output.
     pub fn show<S: Screen>(&mut self, answer: &S) -> Exit {
-        let text = structured::text(self.output.format, S::KIND, answer).unwrap_or_else(|| self.for_people(answer));
+        let text = structured::text(self.output.format, S::KIND, answer)
+            .unwrap_or_else(|| self.for_people(answer));
         self.write(&text, answer.exit())
     }
 
@@ -146,20 +149,28 @@ impl Printer {
     /// Whether a live screen can be shown: the output is for users, on a terminal that supports it.
     #[must_use]
     pub const fn is_live(&self) -> bool {
-        self.terminal.stdout_is && self.moves && matches!(self.output.format, Format::Table | Format::Wide)
+        self.terminal.stdout_is
+            && self.moves
+            && matches!(self.output.format, Format::Table | Format::Wide)
     }
 
     /// Shows this now, in place of what was shown before; `below`: what follows under it, its last line always in view.
     ///
     /// # Errors
     /// The terminal is gone.
-    pub fn show_live<S: Screen>(&mut self, answer: &S, below: impl FnOnce(&mut Styled)) -> io::Result<()> {
+    pub fn show_live<S: Screen>(
+        &mut self,
+        answer: &S,
+        below: impl FnOnce(&mut Styled),
+    ) -> io::Result<()> {
         self.terminal = self.terminal.measured();
         let mut under = Styled::new(true, self.terminal.width, false);
         below(&mut under);
         let text = self.for_people(answer) + &under.paint(self.colour_stdout);
         let text = self.live.show(&text, self.terminal.height);
-        self.stdout.write_all(text.as_bytes()).and_then(|()| self.stdout.flush())
+        self.stdout
+            .write_all(text.as_bytes())
+            .and_then(|()| self.stdout.flush())
     }
 
     /// The terminal has another size, or something else was shown on it.
@@ -171,7 +182,10 @@ impl Printer {
     pub fn give_back(&mut self) {
         let text = self.live.end();
         // If stdout is closed, there is no terminal to restore.
-        let _ = self.stdout.write_all(text.as_bytes()).and_then(|()| self.stdout.flush());
+        let _ = self
+            .stdout
+            .write_all(text.as_bytes())
+            .and_then(|()| self.stdout.flush());
     }
 
     /// A line about what has changed, for users without a live screen.
@@ -180,7 +194,9 @@ impl Printer {
     /// The reader is gone.
     pub fn line(&mut self, text: &str) -> io::Result<()> {
         let text = text.replace(char::is_control, " ") + "\n";
-        self.stdout.write_all(text.as_bytes()).and_then(|()| self.stdout.flush())
+        self.stdout
+            .write_all(text.as_bytes())
+            .and_then(|()| self.stdout.flush())
     }
 
     /// A value of `-o jsonl` that is written at once.
@@ -189,7 +205,9 @@ impl Printer {
     /// The reader is gone.
     pub fn event<S: Screen>(&mut self, value: &S) -> io::Result<()> {
         let text = structured::text(Format::Jsonl, S::KIND, value).unwrap_or_default();
-        self.stdout.write_all(text.as_bytes()).and_then(|()| self.stdout.flush())
+        self.stdout
+            .write_all(text.as_bytes())
+            .and_then(|()| self.stdout.flush())
     }
 
     /// What the command waits for, on stderr in every format.
@@ -213,7 +231,11 @@ impl Printer {
     }
 
     fn stamp(&self) -> String {
-        if self.is_log() { self.clock.now().strftime("%FT%TZ ").to_string() } else { String::new() }
+        if self.is_log() {
+            self.clock.now().strftime("%FT%TZ ").to_string()
+        } else {
+            String::new()
+        }
     }
 
     /// A line on stderr that is not about progress.
@@ -221,13 +243,22 @@ impl Printer {
         let text = text.replace(char::is_control, " ");
         let text = Label::Faint.paint(&text, self.colour_stderr) + "\n";
         // If stderr is closed, the failure cannot be reported.
-        let _ = self.stderr.write_all(text.as_bytes()).and_then(|()| self.stderr.flush());
+        let _ = self
+            .stderr
+            .write_all(text.as_bytes())
+            .and_then(|()| self.stderr.flush());
     }
 
     /// Writes the SQL results of one pod.
     #[must_use]
     pub fn sql_writer(&self, pod: &str) -> sql::Writer {
-        sql::Writer::new(self.output.format, pod, self.terminal.width, !self.output.no_headers, self.colour_stdout)
+        sql::Writer::new(
+            self.output.format,
+            pod,
+            self.terminal.width,
+            !self.output.no_headers,
+            self.colour_stdout,
+        )
     }
 
     /// Writes what is ready and empties the page.
@@ -236,9 +267,15 @@ impl Printer {
     /// stdout cannot be written; a reader that went away is [`io::ErrorKind::BrokenPipe`].
     pub fn put(&mut self, page: &mut sql::Page) -> io::Result<()> {
         // If stderr is closed, the results are still written.
-        let _ = self.stderr.write_all(page.stderr.as_bytes()).and_then(|()| self.stderr.flush());
+        let _ = self
+            .stderr
+            .write_all(page.stderr.as_bytes())
+            .and_then(|()| self.stderr.flush());
         page.stderr.clear();
-        let written = self.stdout.write_all(page.stdout.as_bytes()).and_then(|()| self.stdout.flush());
+        let written = self
+            .stdout
+            .write_all(page.stdout.as_bytes())
+            .and_then(|()| self.stdout.flush());
         page.stdout.clear();
         written
     }
@@ -268,12 +305,18 @@ impl Printer {
         write(&mut out);
         let text = out.paint(self.colour_stderr);
         // If stderr is closed, the question that follows gets no answer.
-        let _ = self.stderr.write_all(text.as_bytes()).and_then(|()| self.stderr.flush());
+        let _ = self
+            .stderr
+            .write_all(text.as_bytes())
+            .and_then(|()| self.stderr.flush());
     }
 
     /// A question, without a line end.
     pub fn ask(&mut self, question: &str) {
-        let _ = self.stderr.write_all(question.as_bytes()).and_then(|()| self.stderr.flush());
+        let _ = self
+            .stderr
+            .write_all(question.as_bytes())
+            .and_then(|()| self.stderr.flush());
     }
 
     fn for_people<S: Screen>(&self, answer: &S) -> String {
@@ -288,9 +331,16 @@ impl Printer {
 
     fn write(&mut self, text: &str, exit: Exit) -> Exit {
         self.give_back();
-        match self.stdout.write_all(text.as_bytes()).and_then(|()| self.stdout.flush()) {
+        match self
+            .stdout
+            .write_all(text.as_bytes())
+            .and_then(|()| self.stdout.flush())
+        {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-                self.complain(&Failure::new(Kind::Other, format!("the output cannot be written: {error}")));
+                self.complain(&Failure::new(
+                    Kind::Other,
+                    format!("the output cannot be written: {error}"),
+                ));
                 Exit::Failed
             }
             Ok(()) | Err(_) => exit,
@@ -300,9 +350,20 @@ impl Printer {
     fn complain(&mut self, failure: &Failure) {
         self.give_back();
         let word = |label: Label, word| label.paint(word, self.colour_stderr);
-        let hint = failure.hint.as_ref().map(|hint| format!("\n{} {hint}\n", word(Label::Command, "hint:")));
-        let text = format!("{} {}\n{}", word(Label::Error, "error:"), failure.message, hint.unwrap_or_default());
+        let hint = failure
+            .hint
+            .as_ref()
+            .map(|hint| format!("\n{} {hint}\n", word(Label::Command, "hint:")));
+        let text = format!(
+            "{} {}\n{}",
+            word(Label::Error, "error:"),
+            failure.message,
+            hint.unwrap_or_default()
+        );
         // If stderr is closed, the failure cannot be reported.
-        let _ = self.stderr.write_all(text.as_bytes()).and_then(|()| self.stderr.flush());
+        let _ = self
+            .stderr
+            .write_all(text.as_bytes())
+            .and_then(|()| self.stderr.flush());
     }
 }

@@ -11,7 +11,11 @@ use crate::process::Terminal;
 const PATIENCE: Duration = Duration::from_millis(500);
 
 /// Does the work, and shows `message` if that takes longer.
-pub async fn during<T>(terminal: Terminal, message: &'static str, work: impl Future<Output = T>) -> T {
+pub async fn during<T>(
+    terminal: Terminal,
+    message: &'static str,
+    work: impl Future<Output = T>,
+) -> T {
     WaitIndicator::new(terminal, message).during(work).await
 }
 
@@ -26,7 +30,12 @@ pub struct WaitIndicator {
 impl WaitIndicator {
     #[must_use]
     pub const fn new(terminal: Terminal, message: &'static str) -> Self {
-        Self { terminal, message, aside: Cell::new(false), line: RefCell::new(None) }
+        Self {
+            terminal,
+            message,
+            aside: Cell::new(false),
+            line: RefCell::new(None),
+        }
     }
 
     pub async fn during<T>(&self, work: impl Future<Output = T>) -> T {

@@ -27,7 +27,13 @@ pub const fn can_choose(terminal: Terminal) -> bool {
 /// Has the user choose one of `items`. `None`: none of them.
 pub async fn choose(question: &str, items: &[String]) -> Option<usize> {
     let (question, items) = (question.to_owned(), items.to_vec());
-    let ask = move || Select::new().with_prompt(question).items(items).default(0).interact_on_opt(&Term::stderr());
+    let ask = move || {
+        Select::new()
+            .with_prompt(question)
+            .items(items)
+            .default(0)
+            .interact_on_opt(&Term::stderr())
+    };
     at_terminal(ask).await.flatten()
 }
 
@@ -57,11 +63,13 @@ impl Asker {
     #[must_use]
     pub fn new(process: &mut Process) -> Self {
         let terminal = process.terminal;
-        Self(match std::mem::replace(&mut process.stdin, Box::new(io::empty())) {
-            _ if !(terminal.stdin_is && terminal.stderr_is) => AnswerSource::Absent,
-            _ if terminal.own => AnswerSource::Terminal,
-            stdin => AnswerSource::Lines(stdin),
-        })
+        Self(
+            match std::mem::replace(&mut process.stdin, Box::new(io::empty())) {
+                _ if !(terminal.stdin_is && terminal.stderr_is) => AnswerSource::Absent,
+                _ if terminal.own => AnswerSource::Terminal,
+                stdin => AnswerSource::Lines(stdin),
+            },
+        )
     }
 
     /// Whether there is a terminal to ask at.
@@ -76,19 +84,35 @@ impl Asker {
             AnswerSource::Absent => return Confirmation::NoTerminal,
             AnswerSource::Lines(_) => {
                 printer.ask(&format!("{question} [y/N] "));
-                self.line().await.map(|line| ["y", "yes"].contains(&line.trim().to_ascii_lowercase().as_str()))
+                self.line()
+                    .await
+                    .map(|line| ["y", "yes"].contains(&line.trim().to_ascii_lowercase().as_str()))
             }
             AnswerSource::Terminal => {
                 let question = question.to_owned();
-                let asks = |question| Confirm::new().with_prompt(question).default(false).wait_for_newline(true);
+                let asks = |question| {
+                    Confirm::new()
+                        .with_prompt(question)
+                        .default(false)
+                        .wait_for_newline(true)
+                };
                 at_terminal(move || asks(question).interact_on(&Term::stderr())).await
             }
         };
-        if is_yes == Some(true) { Confirmation::Yes } else { Confirmation::No }
+        if is_yes == Some(true) {
+            Confirmation::Yes
+        } else {
+            Confirmation::No
+        }
     }
 
     /// The same before data is lost or replaced: only `name` counts as yes, so that a habitual `y` does not.
-    pub async fn confirm_loss(&mut self, question: &str, name: &str, printer: &mut Printer) -> Confirmation {
+    pub async fn confirm_loss(
+        &mut self,
+        question: &str,
+        name: &str,
+        printer: &mut Printer,
+    ) -> Confirmation {
         let question = format!("{question} Type {name} to confirm");
         let typed = match self.0 {
             AnswerSource::Absent => return Confirmation::NoTerminal,
@@ -97,16 +121,28 @@ impl Asker {
                 self.line().await
             }
             AnswerSource::Terminal => {
-                at_terminal(move || Input::<String>::new().with_prompt(question).allow_empty(true).interact_on(&Term::stderr()))
-                    .await
+                at_terminal(move || {
+                    Input::<String>::new()
+                        .with_prompt(question)
+                        .allow_empty(true)
+                        .interact_on(&Term::stderr())
+                })
+                .await
             }
         };
-        if typed.is_some_and(|typed| typed.trim() == name) { Confirmation::Yes } else { Confirmation::No }
+        if typed.is_some_and(|typed| typed.trim() == name) {
+            Confirmation::Yes
+        } else {
+            Confirmation::No
+        }
     }
 
     /// Reads a line in a separate thread: Ctrl-C must still work.
     async fn line(&mut self) -> Option<String> {
-        let AnswerSource::Lines(stdin) = std::mem::replace(&mut self.0, AnswerSource::Absent) else { return None };
+        let AnswerSource::Lines(stdin) = std::mem::replace(&mut self.0, AnswerSource::Absent)
+        else {
+            return None;
+        };
         let (tell, told) = oneshot::channel();
         std::thread::spawn(move || {
             // One byte at a time: what is behind the line belongs to the next question.
@@ -123,7 +159,9 @@ impl Asker {
 }
 
 /// The result of a question that reads single keys. `None`: the terminal is closed.
-async fn at_terminal<T: Send + 'static>(ask: impl FnOnce() -> dialoguer::Result<T> + Send + 'static) -> Option<T> {
+async fn at_terminal<T: Send + 'static>(
+    ask: impl FnOnce() -> dialoguer::Result<T> + Send + 'static,
+) -> Option<T> {
     // If the program ends before the answer, the thread cannot clean up.
     let _as_it_was = keys::TerminalGuard::at_end();
     let (tell, told) = oneshot::channel();
@@ -131,7 +169,9 @@ async fn at_terminal<T: Send + 'static>(ask: impl FnOnce() -> dialoguer::Result<
     match told.await {
         Ok(Ok(answer)) => Some(answer),
         // Ctrl-C: the signal that follows ends the command.
-        Ok(Err(dialoguer::Error::IO(problem))) if problem.kind() == io::ErrorKind::Interrupted => std::future::pending().await,
+        Ok(Err(dialoguer::Error::IO(problem))) if problem.kind() == io::ErrorKind::Interrupted => {
+            std::future::pending().await
+        }
         Ok(Err(_)) | Err(_) => None,
     }
 }
@@ -146,7 +186,11 @@ mod tests {
     #[tokio::test]
     async fn only_a_clear_yes_is_one_and_each_question_has_its_line() {
         let asked = |is_terminal: bool| {
-            let plain = Output { format: Format::Table, no_headers: false, color: Colour::Never };
+            let plain = Output {
+                format: Format::Table,
+                no_headers: false,
+                color: Colour::Never,
+            };
             let (mut process, captured) = Process::captured([""; 0], Timestamp::UNIX_EPOCH);
             process.stdin = Box::new("y\nYES \nno\n\nmaybe\n".as_bytes());
             (process.terminal.stdin_is, process.terminal.stderr_is) = (is_terminal, true);
@@ -154,14 +198,29 @@ mod tests {
             (asker, Printer::new(&mut process, plain), captured)
         };
         let (mut asker, mut printer, captured) = asked(true);
-        for expected in
-            [Confirmation::Yes, Confirmation::Yes, Confirmation::No, Confirmation::No, Confirmation::No, Confirmation::No]
-        {
+        for expected in [
+            Confirmation::Yes,
+            Confirmation::Yes,
+            Confirmation::No,
+            Confirmation::No,
+            Confirmation::No,
+            Confirmation::No,
+        ] {
             assert_eq!(asker.confirm("Sure?", &mut printer).await, expected);
         }
-        assert!(captured.stderr().starts_with("Sure? [y/N] Sure? "), "{}", captured.stderr());
+        assert!(
+            captured.stderr().starts_with("Sure? [y/N] Sure? "),
+            "{}",
+            captured.stderr()
+        );
         let (mut absent, mut printer, captured) = asked(false);
-        assert_eq!((absent.can_ask(), absent.confirm("Sure?", &mut printer).await), (false, Confirmation::NoTerminal));
+        assert_eq!(
+            (
+                absent.can_ask(),
+                absent.confirm("Sure?", &mut printer).await
+            ),
+            (false, Confirmation::NoTerminal)
+        );
         assert_eq!(captured.stderr(), "");
     }
 }

@@ -26,27 +26,50 @@ fn schema<T: JsonSchema>(kind: &str) -> Value {
     schema["title"] = json!(kind);
     schema["properties"]["apiVersion"] = json!({"type": "string", "const": API_VERSION});
     schema["properties"]["kind"] = json!({"type": "string", "const": kind});
-    let required = schema["required"].as_array_mut().expect("a document has fields");
+    let required = schema["required"]
+        .as_array_mut()
+        .expect("a document has fields");
     required.splice(0..0, [json!("apiVersion"), json!("kind")]);
     schema
 }
 
 fn all() -> [(&'static str, Value); 26] {
     [
-        (BackupSummary::KIND, schema::<BackupSummary>(BackupSummary::KIND)),
+        (
+            BackupSummary::KIND,
+            schema::<BackupSummary>(BackupSummary::KIND),
+        ),
         (BackupList::KIND, schema::<BackupList>(BackupList::KIND)),
-        (StoredBackup::KIND, schema::<StoredBackup>(StoredBackup::KIND)),
-        (SavedTransactions::KIND, schema::<SavedTransactions>(SavedTransactions::KIND)),
+        (
+            StoredBackup::KIND,
+            schema::<StoredBackup>(StoredBackup::KIND),
+        ),
+        (
+            SavedTransactions::KIND,
+            schema::<SavedTransactions>(SavedTransactions::KIND),
+        ),
         (RanBackup::KIND, schema::<RanBackup>(RanBackup::KIND)),
         (CanStop::KIND, schema::<CanStop>(CanStop::KIND)),
         (Explanation::KIND, schema::<Explanation>(Explanation::KIND)),
-        (ExplanationList::KIND, schema::<ExplanationList>(ExplanationList::KIND)),
+        (
+            ExplanationList::KIND,
+            schema::<ExplanationList>(ExplanationList::KIND),
+        ),
         (Failed::KIND, schema::<Failed>(Failed::KIND)),
-        (GrastateScreen::KIND, schema::<GrastateScreen>(GrastateScreen::KIND)),
-        (SqlComparison::KIND, schema::<SqlComparison>(SqlComparison::KIND)),
+        (
+            GrastateScreen::KIND,
+            schema::<GrastateScreen>(GrastateScreen::KIND),
+        ),
+        (
+            SqlComparison::KIND,
+            schema::<SqlComparison>(SqlComparison::KIND),
+        ),
         (document::KIND, schema::<SqlResult>(document::KIND)),
         (document::ROW_KIND, schema::<SqlRow>(document::ROW_KIND)),
-        (JournalStatus::KIND, schema::<JournalStatus>(JournalStatus::KIND)),
+        (
+            JournalStatus::KIND,
+            schema::<JournalStatus>(JournalStatus::KIND),
+        ),
         (JournalList::KIND, schema::<JournalList>(JournalList::KIND)),
         (Ended::KIND, schema::<Ended>(Ended::KIND)),
         (Planned::KIND, schema::<Planned>(Planned::KIND)),
@@ -54,7 +77,10 @@ fn all() -> [(&'static str, Value); 26] {
         (Refused::KIND, schema::<Refused>(Refused::KIND)),
         (Status::KIND, schema::<Status>(Status::KIND)),
         (StatusList::KIND, schema::<StatusList>(StatusList::KIND)),
-        (VolumeChange::KIND, schema::<VolumeChange>(VolumeChange::KIND)),
+        (
+            VolumeChange::KIND,
+            schema::<VolumeChange>(VolumeChange::KIND),
+        ),
         (VolumeList::KIND, schema::<VolumeList>(VolumeList::KIND)),
         (Verified::KIND, schema::<Verified>(Verified::KIND)),
         (Versions::KIND, schema::<Versions>(Versions::KIND)),
@@ -67,7 +93,9 @@ fn forbid_other_fields(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
             fields.values_mut().for_each(forbid_other_fields);
-            if fields.get("properties").is_some_and(Value::is_object) && fields.get("type") == Some(&json!("object")) {
+            if fields.get("properties").is_some_and(Value::is_object)
+                && fields.get("type") == Some(&json!("object"))
+            {
                 fields.insert("additionalProperties".to_owned(), json!(false));
             }
         }
@@ -79,12 +107,16 @@ fn forbid_other_fields(schema: &mut Value) {
 /// A printed document, checked against the schema of its kind.
 pub fn check(text: &str) {
     let document: Value = serde_json::from_str(text).expect("it is JSON");
-    let (_, mut schema) =
-        all().into_iter().find(|(kind, _)| document["kind"] == *kind).unwrap_or_else(|| panic!("no schema for {text}"));
+    let (_, mut schema) = all()
+        .into_iter()
+        .find(|(kind, _)| document["kind"] == *kind)
+        .unwrap_or_else(|| panic!("no schema for {text}"));
     forbid_other_fields(&mut schema);
     let validator = jsonschema::validator_for(&schema).expect("a schema");
-    let mistakes: Vec<String> =
-        validator.iter_errors(&document).map(|error| format!("{}: {error}", error.instance_path())).collect();
+    let mistakes: Vec<String> = validator
+        .iter_errors(&document)
+        .map(|error| format!("{}: {error}", error.instance_path()))
+        .collect();
     assert!(mistakes.is_empty(), "{mistakes:#?}\n{text}");
 }
 
@@ -98,7 +130,8 @@ fn schemas_are_those_of_the_code() {
 
 #[test]
 fn a_field_without_a_schema_is_found() {
-    let known = r#"{"apiVersion": "kubectl-mariadb/v1alpha1", "kind": "Version", "clientVersion": "v1"}"#;
+    let known =
+        r#"{"apiVersion": "kubectl-mariadb/v1alpha1", "kind": "Version", "clientVersion": "v1"}"#;
     check(known);
     let unknown = known.replace("clientVersion", "client_version");
     assert!(std::panic::catch_unwind(|| check(&unknown)).is_err());

@@ -21,8 +21,16 @@ struct Document<'a> {
 
 /// The text of a document, with its last line end. `None`: the format is for users.
 #[must_use]
-pub fn text(format: Format, kind: &'static str, value: &dyn erased_serde::Serialize) -> Option<String> {
-    let document = Document { api_version: API_VERSION, kind, value };
+pub fn text(
+    format: Format,
+    kind: &'static str,
+    value: &dyn erased_serde::Serialize,
+) -> Option<String> {
+    let document = Document {
+        api_version: API_VERSION,
+        kind,
+        value,
+    };
     let text = match format {
         Format::Table | Format::Wide | Format::Name => return None,
         Format::Json => serde_json::to_string_pretty(&document).map_err(|error| error.to_string()),
@@ -31,7 +39,11 @@ pub fn text(format: Format, kind: &'static str, value: &dyn erased_serde::Serial
     };
     // Our own types have string keys and no fallible serializers: nothing in them can fail to be written.
     let text = text.expect("documents are plain maps, lists and strings");
-    Some(if text.ends_with('\n') { text } else { text + "\n" })
+    Some(if text.ends_with('\n') {
+        text
+    } else {
+        text + "\n"
+    })
 }
 
 /// The result of a command that failed.

@@ -32,7 +32,9 @@ impl Label {
             Self::Good => style.fg_color(Some(anstyle::Color::Ansi(AnsiColor::Green))),
             Self::Info => style.fg_color(Some(anstyle::Color::Ansi(AnsiColor::Blue))),
             Self::Warning => style.fg_color(Some(anstyle::Color::Ansi(AnsiColor::Yellow))),
-            Self::Error => style.fg_color(Some(anstyle::Color::Ansi(AnsiColor::Red))).bold(),
+            Self::Error => style
+                .fg_color(Some(anstyle::Color::Ansi(AnsiColor::Red)))
+                .bold(),
             Self::Faint => style.dimmed(),
             Self::Command => style.fg_color(Some(anstyle::Color::Ansi(AnsiColor::Cyan))),
         }
@@ -42,7 +44,11 @@ impl Label {
     #[must_use]
     pub fn paint(self, text: &str, colour: bool) -> String {
         let style = self.style();
-        if colour && !text.is_empty() && style != Style::new() { format!("{style}{text}{style:#}") } else { text.to_owned() }
+        if colour && !text.is_empty() && style != Style::new() {
+            format!("{style}{text}{style:#}")
+        } else {
+            text.to_owned()
+        }
     }
 }
 
@@ -76,7 +82,10 @@ mod tests {
     #[test]
     fn the_flag_wins_over_the_environment_and_that_over_the_terminal() {
         let auto = |pairs: &[(&str, &str)], terminal| {
-            let env = pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+            let env = pairs
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+                .collect();
             colour(Colour::Auto, &env, terminal)
         };
         assert!(auto(&[], true));

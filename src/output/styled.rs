@@ -14,7 +14,10 @@ pub struct Span {
 impl Span {
     /// Control characters become blanks: texts of servers and containers must not drive the terminal.
     pub fn new(label: Label, text: impl Into<String>) -> Self {
-        Self { label, text: text.into().replace(char::is_control, " ") }
+        Self {
+            label,
+            text: text.into().replace(char::is_control, " "),
+        }
     }
 
     pub fn plain(text: impl Into<String>) -> Self {
@@ -56,7 +59,12 @@ impl Styled {
     #[must_use]
     pub fn new(headers: bool, width: Option<u16>, wide: bool) -> Self {
         let width = width.map(usize::from);
-        Self { spans: Vec::new(), headers, prose: width.unwrap_or(WIDTH).min(PROSE), table: width.filter(|_| !wide) }
+        Self {
+            spans: Vec::new(),
+            headers,
+            prose: width.unwrap_or(WIDTH).min(PROSE),
+            table: width.filter(|_| !wide),
+        }
     }
 
     pub fn add(&mut self, label: Label, text: impl Into<String>) -> &mut Self {
@@ -69,7 +77,10 @@ impl Styled {
     }
 
     pub fn end_line(&mut self) {
-        self.spans.push(Span { label: Label::Plain, text: "\n".to_owned() });
+        self.spans.push(Span {
+            label: Label::Plain,
+            text: "\n".to_owned(),
+        });
     }
 
     /// A whole line of one kind.
@@ -81,7 +92,10 @@ impl Styled {
     pub fn hanging(&mut self, first: Vec<Span>, label: Label, text: &str) {
         let indent: usize = first.iter().map(|span| measure(&span.text)).sum();
         self.spans.extend(first);
-        for (number, line) in wrap(text, self.prose.saturating_sub(indent).max(20)).into_iter().enumerate() {
+        for (number, line) in wrap(text, self.prose.saturating_sub(indent).max(20))
+            .into_iter()
+            .enumerate()
+        {
             if number > 0 {
                 self.plain(" ".repeat(indent));
             }
@@ -91,13 +105,29 @@ impl Styled {
 
     /// A table without borders. Columns that do not fit the terminal are left out, the most dispensable first.
     pub fn table(&mut self, columns: &[Column], rows: &[Vec<Span>]) {
-        let heads: Vec<Span> = columns.iter().map(|column| Span::new(Label::Heading, column.head)).collect();
-        let rows: Vec<&Vec<Span>> = self.headers.then_some(&heads).into_iter().chain(rows).collect();
+        let heads: Vec<Span> = columns
+            .iter()
+            .map(|column| Span::new(Label::Heading, column.head))
+            .collect();
+        let rows: Vec<&Vec<Span>> = self
+            .headers
+            .then_some(&heads)
+            .into_iter()
+            .chain(rows)
+            .collect();
         let mut kept: Vec<usize> = (0..columns.len()).collect();
         let mut lines = lay_out(&rows, &kept);
-        while self.table.is_some_and(|width| lines.iter().any(|line| measure(line) > width)) {
-            let dispensable = kept.iter().copied().filter(|index| columns[*index].yields > 0);
-            let Some(first) = dispensable.max_by_key(|index| columns[*index].yields) else { break };
+        while self
+            .table
+            .is_some_and(|width| lines.iter().any(|line| measure(line) > width))
+        {
+            let dispensable = kept
+                .iter()
+                .copied()
+                .filter(|index| columns[*index].yields > 0);
+            let Some(first) = dispensable.max_by_key(|index| columns[*index].yields) else {
+                break;
+            };
             kept.retain(|index| *index != first);
             lines = lay_out(&rows, &kept);
         }
@@ -110,7 +140,9 @@ impl Styled {
     fn label_row<'a>(&mut self, line: &str, cells: impl Iterator<Item = &'a Span>) {
         let mut rest = line;
         for cell in cells.filter(|cell| !cell.text.is_empty()) {
-            let Some(start) = rest.find(&cell.text) else { break };
+            let Some(start) = rest.find(&cell.text) else {
+                break;
+            };
             self.plain(&rest[..start]);
             self.spans.push(cell.clone());
             rest = &rest[start + cell.text.len()..];
@@ -122,19 +154,31 @@ impl Styled {
     /// The text, with or without colours.
     #[must_use]
     pub fn paint(&self, colour: bool) -> String {
-        self.spans.iter().map(|span| span.label.paint(&span.text, colour)).collect()
+        self.spans
+            .iter()
+            .map(|span| span.label.paint(&span.text, colour))
+            .collect()
     }
 }
 
 /// The lines of a table of these columns.
 fn lay_out(rows: &[&Vec<Span>], kept: &[usize]) -> Vec<String> {
     let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-    table.add_rows(rows.iter().map(|row| kept.iter().map(|index| row[*index].text.as_str()).collect::<Vec<_>>()));
+    table
+        .load_style(presets::NOTHING)
+        .set_content_arrangement(ContentArrangement::Disabled);
+    table.add_rows(rows.iter().map(|row| {
+        kept.iter()
+            .map(|index| row[*index].text.as_str())
+            .collect::<Vec<_>>()
+    }));
     for column in table.column_iter_mut() {
         column.set_padding((0, GAP));
     }
-    table.lines().map(|line| line.trim_end().to_owned()).collect()
+    table
+        .lines()
+        .map(|line| line.trim_end().to_owned())
+        .collect()
 }
 
 fn measure(text: &str) -> usize {
@@ -164,18 +208,39 @@ mod tests {
     use super::*;
 
     fn table(width: u16, headers: bool) -> String {
-        let columns =
-            [Column { head: "POD", yields: 0 }, Column { head: "STATE", yields: 1 }, Column { head: "NODE", yields: 2 }];
+        let columns = [
+            Column {
+                head: "POD",
+                yields: 0,
+            },
+            Column {
+                head: "STATE",
+                yields: 1,
+            },
+            Column {
+                head: "NODE",
+                yields: 2,
+            },
+        ];
         let row = |cells: [&str; 3]| cells.map(Span::plain).to_vec();
         let mut out = Styled::new(headers, Some(width), false);
-        out.table(&columns, &[row(["db-0", "Synced", "a-node"]), row(["db-10", "", "b"])]);
+        out.table(
+            &columns,
+            &[row(["db-0", "Synced", "a-node"]), row(["db-10", "", "b"])],
+        );
         out.paint(false)
     }
 
     #[test]
     fn a_table_is_aligned_and_has_no_trailing_blanks() {
-        assert_eq!(table(80, true), "POD    STATE   NODE\ndb-0   Synced  a-node\ndb-10          b\n");
-        assert_eq!(table(80, false), "db-0   Synced  a-node\ndb-10          b\n");
+        assert_eq!(
+            table(80, true),
+            "POD    STATE   NODE\ndb-0   Synced  a-node\ndb-10          b\n"
+        );
+        assert_eq!(
+            table(80, false),
+            "db-0   Synced  a-node\ndb-10          b\n"
+        );
     }
 
     #[test]
@@ -187,14 +252,25 @@ mod tests {
     #[test]
     fn foreign_text_does_not_drive_the_terminal() {
         let mut out = Styled::new(true, Some(80), false);
-        out.hanging(vec![Span::plain("- ")], Label::Plain, "a\u{1b}[31mred\nb\r\u{7}c");
+        out.hanging(
+            vec![Span::plain("- ")],
+            Label::Plain,
+            "a\u{1b}[31mred\nb\r\u{7}c",
+        );
         assert_eq!(out.paint(false), "- a [31mred\n  b  c\n");
     }
 
     #[test]
     fn long_text_hangs_under_its_start_and_words_stay_whole() {
         let mut out = Styled::new(true, Some(30), false);
-        out.hanging(vec![Span::plain("error  ")], Label::Plain, "one two three four five a-very-long-word-that-does-not-fit six");
-        assert_eq!(out.paint(false), "error  one two three four five\n       a-very-long-word-that-does-not-fit\n       six\n");
+        out.hanging(
+            vec![Span::plain("error  ")],
+            Label::Plain,
+            "one two three four five a-very-long-word-that-does-not-fit six",
+        );
+        assert_eq!(
+            out.paint(false),
+            "error  one two three four five\n       a-very-long-word-that-does-not-fit\n       six\n"
+        );
     }
 }

@@ -37,8 +37,12 @@ fn line(size: u64, elapsed: Duration, expected: ExpectedSize) -> String {
         ExpectedSize::About(total) => (total, ""),
         ExpectedSize::Uncompressed(total) => (total, ", or less with compression"),
     };
-    let left = total.checked_sub(size).and_then(|left| left.checked_div(rate));
-    let left = left.map_or_else(String::new, |seconds| format!(", about {} left{words}", duration(seconds)));
+    let left = total
+        .checked_sub(size)
+        .and_then(|left| left.checked_div(rate));
+    let left = left.map_or_else(String::new, |seconds| {
+        format!(", about {} left{words}", duration(seconds))
+    });
     format!("{} so far, {}/s{left}", Bytes(size), Bytes(rate))
 }
 
@@ -49,7 +53,11 @@ mod tests {
     #[test]
     fn an_estimate_is_given_only_while_it_can_be_true() {
         let line = |size: u64| line(size << 20, OFTEN, ExpectedSize::About(400 << 20));
-        assert!(line(100).ends_with(&format!("about {} left", duration(30))), "{}", line(100));
+        assert!(
+            line(100).ends_with(&format!("about {} left", duration(30))),
+            "{}",
+            line(100)
+        );
         assert!(line(500).ends_with("/s") && line(0).ends_with("/s"));
     }
 }

@@ -72,7 +72,12 @@ pub struct UnreadServer {
 
 impl Verified {
     #[must_use]
-    pub fn new(target: &Target, reference: &str, tables: Vec<ComparedTable>, unread: Vec<(String, String)>) -> Self {
+    pub fn new(
+        target: &Target,
+        reference: &str,
+        tables: Vec<ComparedTable>,
+        unread: Vec<(String, String)>,
+    ) -> Self {
         let tables: Vec<VerifiedTable> = tables.into_iter().map(VerifiedTable::from).collect();
         let servers = || tables.iter().flat_map(|table| &table.servers);
         let same = if servers().any(|server| server.same == Some(false)) {
@@ -80,9 +85,19 @@ impl Verified {
         } else {
             (unread.is_empty() && servers().all(|server| server.same.is_some())).then_some(true)
         };
-        let unread = unread.into_iter().map(|(pod, why)| UnreadServer { pod, why }).collect();
+        let unread = unread
+            .into_iter()
+            .map(|(pod, why)| UnreadServer { pod, why })
+            .collect();
         let (namespace, name) = (target.namespace.clone(), target.name.clone());
-        Self { namespace, name, reference: reference.to_owned(), same, tables, unread }
+        Self {
+            namespace,
+            name,
+            reference: reference.to_owned(),
+            same,
+            tables,
+            unread,
+        }
     }
 }
 
@@ -95,11 +110,25 @@ impl From<ComparedTable> for VerifiedTable {
                 Sameness::Unknown(why) => (None, Some(why), Vec::new()),
             };
             let more = found.len() > NAMED;
-            let row = |Difference { key, kind }| DifferentRow { key, difference: kind.name() };
-            VerifiedServer { pod, same, why, differences: found.into_iter().take(NAMED).map(row).collect(), more }
+            let row = |Difference { key, kind }| DifferentRow {
+                key,
+                difference: kind.name(),
+            };
+            VerifiedServer {
+                pod,
+                same,
+                why,
+                differences: found.into_iter().take(NAMED).map(row).collect(),
+                more,
+            }
         };
         let servers = table.members.into_iter().map(server).collect();
-        Self { database: table.database, name: table.name, rows: table.rows, servers }
+        Self {
+            database: table.database,
+            name: table.name,
+            rows: table.rows,
+            servers,
+        }
     }
 }
 
@@ -110,24 +139,46 @@ impl Screen for Verified {
         let rows: u64 = self.tables.iter().map(|table| table.rows).sum();
         let all = format!("{rows} rows in {} tables", self.tables.len());
         let (label, text) = match self.same {
-            Some(true) => (Label::Good, format!("{}: all servers have the same data ({all})", self.name)),
-            Some(false) => {
-                (Label::Error, format!("{}: servers have different data ({all}, compared with {})", self.name, self.reference))
-            }
-            None => (Label::Warning, format!("{}: not all data could be compared ({all})", self.name)),
+            Some(true) => (
+                Label::Good,
+                format!("{}: all servers have the same data ({all})", self.name),
+            ),
+            Some(false) => (
+                Label::Error,
+                format!(
+                    "{}: servers have different data ({all}, compared with {})",
+                    self.name, self.reference
+                ),
+            ),
+            None => (
+                Label::Warning,
+                format!("{}: not all data could be compared ({all})", self.name),
+            ),
         };
         out.hanging(Vec::new(), label, &text);
         for server in &self.unread {
-            out.hanging(vec![Span::new(Label::Warning, "  ? ")], Label::Plain, &format!("{}: {}", server.pod, server.why));
+            out.hanging(
+                vec![Span::new(Label::Warning, "  ? ")],
+                Label::Plain,
+                &format!("{}: {}", server.pod, server.why),
+            );
         }
         for table in &self.tables {
-            for server in table.servers.iter().filter(|server| server.same != Some(true)) {
+            for server in table
+                .servers
+                .iter()
+                .filter(|server| server.same != Some(true))
+            {
                 let subject = format!("{}.{} on {}", table.database, table.name, server.pod);
                 let text = match &server.why {
                     Some(why) => format!("{subject}: {why}"),
                     None => format!("{subject}: {}", server.words()),
                 };
-                let label = if server.same.is_none() { Label::Warning } else { Label::Error };
+                let label = if server.same.is_none() {
+                    Label::Warning
+                } else {
+                    Label::Error
+                };
                 out.hanging(vec![Span::new(label, "  - ")], Label::Plain, &text);
             }
         }
@@ -148,9 +199,11 @@ impl Screen for Verified {
 
 impl VerifiedServer {
     fn words(&self) -> String {
-        let row = |row: &DifferentRow| match &row.key {
+        let row = |row: &DifferentRow| {
+            match &row.key {
             Some(key) => format!("{key} ({})", row.difference),
             None => "rows differ; which is not known, because the table has no primary key that can be used".to_owned(),
+        }
         };
         let mut rows: Vec<String> = self.differences.iter().map(row).collect();
         if self.more {

@@ -109,9 +109,19 @@ impl ClusterVersions {
             notes: versions::of_servers(&target.to_string(), &servers),
             servers: servers
                 .into_iter()
-                .map(|same| ServerVersions { version: same.version.to_string(), pods: same.pods })
+                .map(|same| ServerVersions {
+                    version: same.version.to_string(),
+                    pods: same.pods,
+                })
                 .collect(),
-            unknown: unknown.into_iter().map(|(pod, Unknown { reason, message })| PodUnknown { pod, reason, message }).collect(),
+            unknown: unknown
+                .into_iter()
+                .map(|(pod, Unknown { reason, message })| PodUnknown {
+                    pod,
+                    reason,
+                    message,
+                })
+                .collect(),
         }
     }
 }
@@ -124,10 +134,23 @@ impl Versions {
         operators: &Fact<Vec<OperatorDeployment>>,
         clusters: Fact<Vec<ClusterVersions>>,
     ) -> Self {
-        let mut notes: Vec<Note> = operators.known().into_iter().flatten().flat_map(versions::of_operator).collect();
-        notes.extend(clusters.known().into_iter().flatten().flat_map(|cluster| cluster.notes.clone()));
+        let mut notes: Vec<Note> = operators
+            .known()
+            .into_iter()
+            .flatten()
+            .flat_map(versions::of_operator)
+            .collect();
+        notes.extend(
+            clusters
+                .known()
+                .into_iter()
+                .flatten()
+                .flat_map(|cluster| cluster.notes.clone()),
+        );
         let (kubernetes_version, kubernetes_version_unknown) = split(kubernetes, Clone::clone);
-        let (operators, operators_unknown) = split(operators, |found| found.iter().map(InstalledOperator::from).collect());
+        let (operators, operators_unknown) = split(operators, |found| {
+            found.iter().map(InstalledOperator::from).collect()
+        });
         let (clusters, clusters_unknown) = match clusters {
             Fact::Known(clusters) => (Some(clusters), None),
             Fact::Unknown(why) => (None, Some(Unknown::from(&why))),
@@ -140,7 +163,10 @@ impl Versions {
             operators_unknown,
             clusters,
             clusters_unknown,
-            notes: notes.into_iter().map(|Note { about, message }| VersionNote { about, message }).collect(),
+            notes: notes
+                .into_iter()
+                .map(|Note { about, message }| VersionNote { about, message })
+                .collect(),
         }
     }
 
@@ -151,9 +177,14 @@ impl Versions {
             ("Operator", &self.operators_unknown),
             ("Servers", &self.clusters_unknown),
         ];
-        let known: Vec<_> = all.into_iter().filter_map(|(what, unknown)| Some((what, unknown.as_ref()?))).collect();
+        let known: Vec<_> = all
+            .into_iter()
+            .filter_map(|(what, unknown)| Some((what, unknown.as_ref()?)))
+            .collect();
         match known.as_slice() {
-            [(_, first), rest @ ..] if rest.len() == 2 && rest.iter().all(|(_, why)| why == first) => {
+            [(_, first), rest @ ..]
+                if rest.len() == 2 && rest.iter().all(|(_, why)| why == first) =>
+            {
                 vec![("Kubernetes, operator and servers", *first)]
             }
             _ => known,
@@ -161,27 +192,60 @@ impl Versions {
     }
 
     fn servers(clusters: &[ClusterVersions], out: &mut Styled) {
-        let columns =
-            [Column { head: "CLUSTER", yields: 0 }, Column { head: "SERVER", yields: 0 }, Column { head: "PODS", yields: 0 }];
+        let columns = [
+            Column {
+                head: "CLUSTER",
+                yields: 0,
+            },
+            Column {
+                head: "SERVER",
+                yields: 0,
+            },
+            Column {
+                head: "PODS",
+                yields: 0,
+            },
+        ];
         let row = |cluster: &ClusterVersions, version: &str, pods: String| {
-            vec![Span::plain(format!("{}/{}", cluster.namespace, cluster.name)), Span::plain(version), Span::plain(pods)]
+            vec![
+                Span::plain(format!("{}/{}", cluster.namespace, cluster.name)),
+                Span::plain(version),
+                Span::plain(pods),
+            ]
         };
         let mut rows = Vec::new();
         for cluster in clusters {
-            rows.extend(cluster.servers.iter().map(|same| row(cluster, &same.version, same.pods.join(", "))));
+            rows.extend(
+                cluster
+                    .servers
+                    .iter()
+                    .map(|same| row(cluster, &same.version, same.pods.join(", "))),
+            );
             if !cluster.unknown.is_empty() {
-                let pods: Vec<&str> = cluster.unknown.iter().map(|unknown| unknown.pod.as_str()).collect();
+                let pods: Vec<&str> = cluster
+                    .unknown
+                    .iter()
+                    .map(|unknown| unknown.pod.as_str())
+                    .collect();
                 rows.push(row(cluster, "?", pods.join(", ")));
             }
         }
         if rows.is_empty() {
-            out.line(Label::Plain, "Servers: none found; use -n or -A for other namespaces");
+            out.line(
+                Label::Plain,
+                "Servers: none found; use -n or -A for other namespaces",
+            );
         } else {
             out.end_line();
             out.table(&columns, &rows);
         }
-        for PodUnknown { pod, message, .. } in clusters.iter().flat_map(|cluster| &cluster.unknown) {
-            out.hanging(vec![Span::new(Label::Warning, format!("? {pod}: "))], Label::Plain, message);
+        for PodUnknown { pod, message, .. } in clusters.iter().flat_map(|cluster| &cluster.unknown)
+        {
+            out.hanging(
+                vec![Span::new(Label::Warning, format!("? {pod}: "))],
+                Label::Plain,
+                message,
+            );
         }
     }
 }
@@ -229,12 +293,24 @@ impl Screen for Versions {
             out.line(Label::Plain, "Operator Version: none found");
         }
         for operator in self.operators.iter().flatten() {
-            let version =
-                operator.version.as_ref().map_or_else(|| format!("? ({})", operator.image), |version| format!("v{version}"));
-            out.line(Label::Plain, format!("Operator Version: {version} ({}/{})", operator.namespace, operator.name));
+            let version = operator.version.as_ref().map_or_else(
+                || format!("? ({})", operator.image),
+                |version| format!("v{version}"),
+            );
+            out.line(
+                Label::Plain,
+                format!(
+                    "Operator Version: {version} ({}/{})",
+                    operator.namespace, operator.name
+                ),
+            );
         }
         for (what, unknown) in self.unknown() {
-            out.hanging(vec![Span::new(Label::Warning, format!("? {what}: "))], Label::Plain, &unknown.message);
+            out.hanging(
+                vec![Span::new(Label::Warning, format!("? {what}: "))],
+                Label::Plain,
+                &unknown.message,
+            );
         }
         if let Some(clusters) = &self.clusters {
             Self::servers(clusters, out);
@@ -243,7 +319,11 @@ impl Screen for Versions {
             out.end_line();
         }
         for VersionNote { about, message } in &self.notes {
-            out.hanging(vec![Span::new(Label::Warning, format!("note {about}: "))], Label::Plain, message);
+            out.hanging(
+                vec![Span::new(Label::Warning, format!("note {about}: "))],
+                Label::Plain,
+                message,
+            );
         }
     }
 

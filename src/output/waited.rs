@@ -34,7 +34,13 @@ pub struct Waited {
 
 impl Waited {
     #[must_use]
-    pub fn new(wishes: &[Wish], exit: Exit, waited: Duration, missing: Vec<String>, status: Option<Status>) -> Self {
+    pub fn new(
+        wishes: &[Wish],
+        exit: Exit,
+        waited: Duration,
+        missing: Vec<String>,
+        status: Option<Status>,
+    ) -> Self {
         Self {
             r#for: wishes.iter().map(ToString::to_string).collect(),
             met: exit == Exit::Ok,
@@ -60,16 +66,18 @@ impl WaitReporter {
     #[must_use]
     pub fn new(wishes: &[Wish]) -> Self {
         let wishes: Vec<String> = wishes.iter().map(ToString::to_string).collect();
-        Self { wishes: wishes.join(" and "), last: None }
+        Self {
+            wishes: wishes.join(" and "),
+            last: None,
+        }
     }
 
     pub fn say(&mut self, missing: &[String], printer: &mut Printer) {
         let text = missing.join("; ");
         let words = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
-        let new = self
-            .last
-            .as_ref()
-            .is_none_or(|(said, at)| words(said) != words(&text) || (*said != text && at.elapsed() >= PATIENCE));
+        let new = self.last.as_ref().is_none_or(|(said, at)| {
+            words(said) != words(&text) || (*said != text && at.elapsed() >= PATIENCE)
+        });
         if new {
             printer.progress(&format!("waiting for {}: {text}", self.wishes));
             self.last = Some((text, Instant::now()));
@@ -88,13 +96,20 @@ impl Screen for Waited {
             _ => (Label::Error, "timed out"),
         };
         let text = match self.exit {
-            Exit::Ok => format!(": {wishes}, in two checks, after {:.1} s", self.waited_seconds),
+            Exit::Ok => format!(
+                ": {wishes}, in two checks, after {:.1} s",
+                self.waited_seconds
+            ),
             _ => format!(": not {wishes} after {:.1} s", self.waited_seconds),
         };
         out.hanging(vec![Span::new(label, what)], Label::Plain, &text);
         // The headline of the last check follows anyway.
         let headline = self.status.as_ref().map(|status| &status.headline);
-        for missing in self.missing.iter().filter(|missing| Some(*missing) != headline) {
+        for missing in self
+            .missing
+            .iter()
+            .filter(|missing| Some(*missing) != headline)
+        {
             out.hanging(vec![Span::plain("  - ")], Label::Plain, missing);
         }
         if let Some(status) = &self.status {

@@ -19,13 +19,17 @@ impl Keys {
     pub fn of(terminal: Terminal, stdin: &mut Box<dyn Read + Send>) -> Self {
         let (sender, pressed) = mpsc::unbounded_channel();
         #[cfg(unix)]
-        let mode = (terminal.own && terminal.stdin_is).then(mode::Changed::each_key).flatten();
+        let mode = (terminal.own && terminal.stdin_is)
+            .then(mode::Changed::each_key)
+            .flatten();
         if terminal.stdin_is {
             let mut stdin = std::mem::replace(stdin, Box::new(std::io::empty()));
             // Ends with the process at the latest: nothing else can end a read.
             std::thread::spawn(move || {
                 let mut key = [0];
-                while stdin.read(&mut key).is_ok_and(|read| read == 1) && sender.send(key[0]).is_ok() {}
+                while stdin.read(&mut key).is_ok_and(|read| read == 1)
+                    && sender.send(key[0]).is_ok()
+                {}
             });
         }
         Self {
@@ -103,7 +107,11 @@ impl ScreenSignals {
         let _ = terminal;
         Self {
             #[cfg(unix)]
-            signals: if terminal.own && terminal.stdout_is { mode::signals() } else { None },
+            signals: if terminal.own && terminal.stdout_is {
+                mode::signals()
+            } else {
+                None
+            },
         }
     }
 
@@ -160,7 +168,8 @@ mod mode {
 
     fn set(before: &Termios) {
         let mut each = before.clone();
-        each.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
+        each.local_modes
+            .remove(LocalModes::ICANON | LocalModes::ECHO);
         let _ = tcsetattr(stdin(), OptionalActions::Now, &each);
     }
 
@@ -174,7 +183,11 @@ mod mode {
     pub fn signals() -> Option<[Signal; 3]> {
         let caught = |kind| signal(kind).ok();
         let of = |signal: process::Signal| SignalKind::from_raw(signal.as_raw());
-        Some([caught(SignalKind::window_change())?, caught(of(process::Signal::CONT))?, caught(of(process::Signal::TSTP))?])
+        Some([
+            caught(SignalKind::window_change())?,
+            caught(of(process::Signal::CONT))?,
+            caught(of(process::Signal::TSTP))?,
+        ])
     }
 
     /// A caught SIGTSTP does not stop the process; SIGSTOP does.

@@ -18,7 +18,10 @@ pub fn parse(text: &str) -> Vec<Step> {
     for line in text.lines().filter(|line| !line.is_empty()) {
         match (line.strip_prefix("  "), steps.last_mut()) {
             (Some(state), Some(step)) => step.state.push(state.to_owned()),
-            _ => steps.push(Step { action: line.to_owned(), state: Vec::new() }),
+            _ => steps.push(Step {
+                action: line.to_owned(),
+                state: Vec::new(),
+            }),
         }
     }
     steps
@@ -27,7 +30,11 @@ pub fn parse(text: &str) -> Vec<Step> {
 /// The text that [`parse`] reads.
 pub fn render(steps: &[Step]) -> String {
     let step = |step: &Step| {
-        let state: String = step.state.iter().map(|line| format!("  {line}\n")).collect();
+        let state: String = step
+            .state
+            .iter()
+            .map(|line| format!("  {line}\n"))
+            .collect();
         format!("{}\n{state}", step.action)
     };
     steps.iter().map(step).collect::<Vec<_>>().join("\n")
@@ -51,7 +58,11 @@ fn pod_line(document: &Value, pod: &Value) -> String {
         line.push("gone".to_owned());
         return line.join(" ");
     }
-    line.extend([word(&pod["role"]).to_owned(), word(&pod["state"]).to_owned(), fact("ready", &pod["ready"])]);
+    line.extend([
+        word(&pod["role"]).to_owned(),
+        word(&pod["state"]).to_owned(),
+        fact("ready", &pod["ready"]),
+    ]);
     let server = &pod["server"];
     if server["galera"].is_object() {
         line.extend(member(document, &server["galera"]));
@@ -59,7 +70,10 @@ fn pod_line(document: &Value, pod: &Value) -> String {
         line.extend(gtid_server(document, pod));
     }
     if let grastate @ Value::Object(_) = &pod["files"]["grastate"] {
-        line.extend([fact("grastate", &grastate["seqno"]), fact("safe", &grastate["safeToBootstrap"])]);
+        line.extend([
+            fact("grastate", &grastate["seqno"]),
+            fact("safe", &grastate["safeToBootstrap"]),
+        ]);
     }
     line.join(" ")
 }
@@ -68,14 +82,26 @@ fn pod_line(document: &Value, pod: &Value) -> String {
 fn member(document: &Value, galera: &Value) -> Vec<String> {
     let seqno = |galera: &Value| word(&galera["seqno"]).parse::<i64>().ok();
     let all = list(&document["pods"]).map(|pod| &pod["server"]["galera"]);
-    let highest = all.filter(|other| other["stateUuid"] == galera["stateUuid"]).filter_map(seqno).max();
-    let position = if seqno(galera) == highest { "highest" } else { "lower" };
-    vec![word(&galera["clusterStatus"]).to_owned(), fact("size", &galera["clusterSize"]), format!("seqno={position}")]
+    let highest = all
+        .filter(|other| other["stateUuid"] == galera["stateUuid"])
+        .filter_map(seqno)
+        .max();
+    let position = if seqno(galera) == highest {
+        "highest"
+    } else {
+        "lower"
+    };
+    vec![
+        word(&galera["clusterStatus"]).to_owned(),
+        fact("size", &galera["clusterSize"]),
+        format!("seqno={position}"),
+    ]
 }
 
 /// The state that a replicating server reports; its position against the primary's.
 fn gtid_server(document: &Value, pod: &Value) -> Vec<String> {
-    let primary = list(&document["pods"]).find(|other| other["name"] == document["replication"]["primary"]);
+    let primary =
+        list(&document["pods"]).find(|other| other["name"] == document["replication"]["primary"]);
     let primary = primary.map(|primary| &primary["server"]["gtid"]["binlogPos"]);
     let server = &pod["server"];
     let mut line = vec![
@@ -92,7 +118,8 @@ fn gtid_server(document: &Value, pod: &Value) -> Vec<String> {
             format!("received={}", against(&channel["gtidIoPos"], primary)),
         ]);
     }
-    let replica = list(&document["replication"]["replicas"]).find(|replica| replica["pod"] == pod["name"]);
+    let replica =
+        list(&document["replication"]["replicas"]).find(|replica| replica["pod"] == pod["name"]);
     if let Some(replica) = replica {
         line.push(format!("errant={}", list(&replica["errant"]).count()));
     }
@@ -100,10 +127,17 @@ fn gtid_server(document: &Value, pod: &Value) -> Vec<String> {
 }
 
 fn component_line(component: &Value) -> String {
-    let kind = if component["primary"] == true { "primary" } else { "non-primary" };
+    let kind = if component["primary"] == true {
+        "primary"
+    } else {
+        "non-primary"
+    };
     let mut line = vec![kind.to_owned(), "component:".to_owned()];
     line.extend(list(&component["members"]).map(|member| word(member).to_owned()));
-    line.extend(list(&component["others"]).map(|other| format!("{}={}", word(&other["kind"]), word(&other["name"]))));
+    line.extend(
+        list(&component["others"])
+            .map(|other| format!("{}={}", word(&other["kind"]), word(&other["name"]))),
+    );
     line.join(" ")
 }
 

@@ -17,8 +17,16 @@ struct Play {
     deletes: bool,
 }
 
-const STOPS: Play = Play { args: STOP, ordered: true, deletes: true };
-const STARTS: Play = Play { args: START, ordered: false, deletes: true };
+const STOPS: Play = Play {
+    args: STOP,
+    ordered: true,
+    deletes: true,
+};
+const STARTS: Play = Play {
+    args: START,
+    ordered: false,
+    deletes: true,
+};
 
 impl Play {
     async fn world(self) -> Shared {
@@ -35,11 +43,19 @@ impl Play {
     }
 
     fn before(self) -> Standing {
-        if self.args == START { down() } else { self.whole() }
+        if self.args == START {
+            down()
+        } else {
+            self.whole()
+        }
     }
 
     fn after(self) -> Standing {
-        if self.args == START { self.whole() } else { down() }
+        if self.args == START {
+            self.whole()
+        } else {
+            down()
+        }
     }
 
     /// How many of these requests it makes without an interruption.
@@ -52,7 +68,10 @@ impl Play {
 
     /// Gives one of its requests this fate, then resumes or aborts what is unfinished. Returns whether the set is as before.
     async fn cut(self, of: Of, number: usize, fate: Fate, way: &'static [&'static str]) -> bool {
-        let cut = format!("{:?}, request {number} of {of:?} {fate:?}, then {way:?}", self.args);
+        let cut = format!(
+            "{:?}, request {number} of {of:?} {fate:?}, then {way:?}",
+            self.args
+        );
         let world = self.world().await;
         let files = files(&world);
         let server = serve(&world, &Fates::new(of, Some((number, fate)))).await;
@@ -61,27 +80,59 @@ impl Play {
         let server = serve(&world, &Fates::default()).await;
         if !unfinished(&world) {
             let stands = standing(&world);
-            assert!(stands == self.before() || stands == self.after(), "{cut}: {stands:?}\n{}", first.stderr);
+            assert!(
+                stands == self.before() || stands == self.after(),
+                "{cut}: {stands:?}\n{}",
+                first.stderr
+            );
             return stands == self.before();
         }
         let run = run_quickly(&server, way).await;
         let back = way == ABORT && run.exit == 0;
         if back {
-            assert_eq!(standing(&world), self.before(), "{cut}\n{}{}", run.stdout, run.stderr);
+            assert_eq!(
+                standing(&world),
+                self.before(),
+                "{cut}\n{}{}",
+                run.stdout,
+                run.stderr
+            );
             // An aborted stop has started servers; an aborted start has started none.
-            assert!(self.args == STOP || self::files(&world) == files, "{cut}: the state files are not as they were");
+            assert!(
+                self.args == STOP || self::files(&world) == files,
+                "{cut}: the state files are not as they were"
+            );
         } else {
             if way == ABORT {
-                assert!(run.exit == 5 && run.stdout.contains("MDB718"), "{cut}\n{}{}", run.stdout, run.stderr);
+                assert!(
+                    run.exit == 5 && run.stdout.contains("MDB718"),
+                    "{cut}\n{}{}",
+                    run.stdout,
+                    run.stderr
+                );
                 played(&server, RESUME, 0).await;
             } else {
-                assert_eq!(run.exit, 0, "{cut}\n{}{}{}", first.stderr, run.stdout, run.stderr);
+                assert_eq!(
+                    run.exit, 0,
+                    "{cut}\n{}{}{}",
+                    first.stderr, run.stdout, run.stderr
+                );
             }
             assert_eq!(standing(&world), self.after(), "{cut}");
         }
-        assert!(!unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(), "{cut}: something is left");
-        let record = world.lock().config_maps.kept("kubectl-mariadb.db", "stopped");
-        assert_eq!(record["last"].is_null(), standing(&world) == self.whole(), "{cut}: {record}");
+        assert!(
+            !unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(),
+            "{cut}: something is left"
+        );
+        let record = world
+            .lock()
+            .config_maps
+            .kept("kubectl-mariadb.db", "stopped");
+        assert_eq!(
+            record["last"].is_null(),
+            standing(&world) == self.whole(),
+            "{cut}: {record}"
+        );
         back
     }
 
@@ -91,8 +142,11 @@ impl Play {
         assert!(all > 12, "begin and act, step by step: {all} of {of:?}");
         let numbers = points(all);
         let cuts = numbers.len();
-        let back: Vec<bool> =
-            stream::iter(numbers).map(|number| self.cut(of, number, fate, way)).buffer_unordered(AT_ONCE).collect().await;
+        let back: Vec<bool> = stream::iter(numbers)
+            .map(|number| self.cut(of, number, fate, way))
+            .buffer_unordered(AT_ONCE)
+            .collect()
+            .await;
         let back = back.into_iter().filter(|back| *back).count();
         (back, cuts - back)
     }

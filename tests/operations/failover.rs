@@ -22,10 +22,18 @@ async fn the_replica_that_has_received_most_takes_over_with_the_clients() {
     insta::assert_snapshot!("failover_dry_run", dry.text(&server));
     let run = played(&server, FAILOVER, 0).await;
     let now = stands(&world);
-    assert_eq!((now.open, now.clients), (vec![0], Some(0)), "{}", run.stderr);
+    assert_eq!(
+        (now.open, now.clients),
+        (vec![0], Some(0)),
+        "{}",
+        run.stderr
+    );
     assert!(!unfinished(&world));
     let told = one_line(&run.stdout);
-    assert!(told.starts_with("db-0 is the primary of db.") && told.contains("db-1 does not run."), "{told}");
+    assert!(
+        told.starts_with("db-0 is the primary of db.") && told.contains("db-1 does not run."),
+        "{told}"
+    );
 }
 
 /// A server that hangs may continue at any moment: its pod is deleted first, and the new one becomes a replica.
@@ -35,24 +43,45 @@ async fn a_primary_that_hangs_is_fenced_and_comes_back_as_a_replica() {
     world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
-    assert!(one_line(&run.stderr).contains("delete the pod db-1 with a grace period of 1 s"), "{}", run.stderr);
-    assert_eq!(stands(&world), super::primary_move::with(super::upgrade::OLD, 0), "{}", run.stderr);
+    assert!(
+        one_line(&run.stderr).contains("delete the pod db-1 with a grace period of 1 s"),
+        "{}",
+        run.stderr
+    );
+    assert_eq!(
+        stands(&world),
+        super::primary_move::with(super::upgrade::OLD, 0),
+        "{}",
+        run.stderr
+    );
 }
 
 /// Two servers: once one is promoted, no other server knows the replication account.
 #[tokio::test]
 async fn of_two_servers_the_old_primary_comes_back_as_a_replica_too() {
-    let world = World::with([Cluster::replication("shop", "db", 2).controlled(true).led_by(1)]);
+    let world = World::with([Cluster::replication("shop", "db", 2)
+        .controlled(true)
+        .led_by(1)]);
     world.lock().cluster("db").member(1).sql = Sql::Unresponsive;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
-    assert_eq!(source_of(&world, 1), Some(0), "{}{}", run.stdout, run.stderr);
+    assert_eq!(
+        source_of(&world, 1),
+        Some(0),
+        "{}{}",
+        run.stdout,
+        run.stderr
+    );
 }
 
 fn source_of(world: &Shared, ordinal: u32) -> Option<u32> {
     let mut world = world.lock();
     let server = world.cluster("db").as_replication().server(ordinal);
-    server.channel.as_ref().filter(|channel| channel.io == "Yes" && channel.sql_running).map(|channel| channel.source)
+    server
+        .channel
+        .as_ref()
+        .filter(|channel| channel.io == "Yes" && channel.sql_running)
+        .map(|channel| channel.source)
 }
 
 /// After `failover` has ended, the old primary starts as its configuration says, perhaps writable.
@@ -64,7 +93,11 @@ async fn an_old_primary_that_returns_late_is_made_a_replica_unless_it_has_rows_o
         let shared = world.clone();
         let server = Server::start(move |request| shared.answer(request)).await;
         let run = played(&server, FAILOVER, 0).await;
-        assert!(one_line(&run.stdout).contains("`kubectl mariadb switchover db --to db-0`"), "{}", run.stdout);
+        assert!(
+            one_line(&run.stdout).contains("`kubectl mariadb switchover db --to db-0`"),
+            "{}",
+            run.stdout
+        );
         {
             let mut world = world.lock();
             let cluster = world.cluster("db");
@@ -80,12 +113,26 @@ async fn an_old_primary_that_returns_late_is_made_a_replica_unless_it_has_rows_o
         let attach = ["switchover", "db", "--to", "db-0", "-y"];
         let run = played(&server, &attach, if own == 0 { 0 } else { 5 }).await;
         if own == 0 {
-            assert_eq!(stands(&world), super::primary_move::with(super::upgrade::OLD, 0), "{}", run.stderr);
+            assert_eq!(
+                stands(&world),
+                super::primary_move::with(super::upgrade::OLD, 0),
+                "{}",
+                run.stderr
+            );
             let again = played(&server, &attach, 0).await;
-            assert!(again.stdout.starts_with("db-0 is the primary of db already"), "{}", again.stdout);
+            assert!(
+                again
+                    .stdout
+                    .starts_with("db-0 is the primary of db already"),
+                "{}",
+                again.stdout
+            );
         } else {
             let told = one_line(&run.stdout);
-            assert!(told.contains("MDB800") && told.contains("db-1 has transactions that db-0 lacks"), "{told}");
+            assert!(
+                told.contains("MDB800") && told.contains("db-1 has transactions that db-0 lacks"),
+                "{told}"
+            );
         }
         assert!(!unfinished(&world));
     }
@@ -99,14 +146,24 @@ async fn nothing_that_was_received_is_lost() {
         let mut world = world.lock();
         let cluster = world.cluster("db");
         let replication = cluster.as_replication();
-        [0, 2].into_iter().for_each(|ordinal| replication.stop_thread(ordinal));
+        [0, 2]
+            .into_iter()
+            .for_each(|ordinal| replication.stop_thread(ordinal));
         replication.write(1, 5);
         cluster.member(1).sql = Sql::Unresponsive;
     }
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, FAILOVER, 0).await;
-    assert_eq!(stands(&world), super::primary_move::with(super::upgrade::OLD, 0), "{}", run.stderr);
-    assert_eq!(world.lock().cluster("db").as_replication().variables(0)["gtid_binlog_pos"], "0-101-12");
+    assert_eq!(
+        stands(&world),
+        super::primary_move::with(super::upgrade::OLD, 0),
+        "{}",
+        run.stderr
+    );
+    assert_eq!(
+        world.lock().cluster("db").as_replication().variables(0)["gtid_binlog_pos"],
+        "0-101-12"
+    );
 }
 
 /// An overloaded primary does not respond to the plugin, but commits until it is killed. Only db-2 receives that.
@@ -120,35 +177,72 @@ async fn a_replica_that_receives_more_before_the_fence_is_promoted_instead() {
         if is_fence {
             let mut world = shared.lock();
             let cluster = world.cluster("db");
-            cluster.as_replication().server(0).channel.as_mut().unwrap().io = "Connecting";
+            cluster
+                .as_replication()
+                .server(0)
+                .channel
+                .as_mut()
+                .unwrap()
+                .io = "Connecting";
             cluster.as_replication().write(1, 5);
             cluster.crash_loop(1);
             return Answer::error(404, "pods \"db-1\" not found");
         }
-        let is_awaited = request.path.contains("/pods/db-1") && !request.path.contains("/exec") && request.method == "GET";
-        if is_awaited { Answer::error(404, "pods \"db-1\" not found") } else { shared.answer(request) }
+        let is_awaited = request.path.contains("/pods/db-1")
+            && !request.path.contains("/exec")
+            && request.method == "GET";
+        if is_awaited {
+            Answer::error(404, "pods \"db-1\" not found")
+        } else {
+            shared.answer(request)
+        }
     })
     .await;
     let run = played(&server, FAILOVER, 0).await;
-    assert!(one_line(&run.stderr).contains("choose db-2 instead: db-2 has received 0-101-8..12"), "{}", run.stderr);
-    assert!(run.stdout.starts_with("db-2 is the primary of db."), "{}", run.stdout);
+    assert!(
+        one_line(&run.stderr).contains("choose db-2 instead: db-2 has received 0-101-8..12"),
+        "{}",
+        run.stderr
+    );
+    assert!(
+        run.stdout.starts_with("db-2 is the primary of db."),
+        "{}",
+        run.stdout
+    );
     let now = stands(&world);
-    assert_eq!((now.open, now.clients, source_of(&world, 0)), (vec![2], Some(2), Some(2)));
+    assert_eq!(
+        (now.open, now.clients, source_of(&world, 0)),
+        (vec![2], Some(2), Some(2))
+    );
 }
 
 #[tokio::test]
 async fn errant_transactions_are_saved_completely_or_not_at_all() {
     let (world, folder) = (crate::permissions::diverged(), tempfile::tempdir().unwrap());
     let (server, file) = (world.serve().await, folder.path().join("errant.sql"));
-    let save = async |pod, exit| played(&server, &["backup", "errant", pod, "--to", file.to_str().unwrap()], exit).await;
+    let save = async |pod, exit| {
+        played(
+            &server,
+            &["backup", "errant", pod, "--to", file.to_str().unwrap()],
+            exit,
+        )
+        .await
+    };
     assert!(one_line(&save("db-1", 0).await.stdout).contains("no file was created"));
     save("db-0", 5).await;
     save("db-7", 1).await;
     world.lock().cluster("db").databases.fate = crate::support::world::dumps::Fate::Fails;
     assert!(one_line(&save("db-2", 1).await.stderr).contains("does not contain"));
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
-    assert!(one_line(&save("db-2", 0).await.stdout).starts_with("Saved 1 transaction of db-2 (0-102-8)"));
-    assert!(std::fs::read_to_string(&file).unwrap().contains("GTID 0-102-8"));
+    assert!(
+        one_line(&save("db-2", 0).await.stdout)
+            .starts_with("Saved 1 transaction of db-2 (0-102-8)")
+    );
+    assert!(
+        std::fs::read_to_string(&file)
+            .unwrap()
+            .contains("GTID 0-102-8")
+    );
     save("db-2", 2).await;
 }
 
@@ -175,17 +269,33 @@ async fn nothing_is_promoted_beside_a_primary_that_may_run_or_without_knowing_wh
     silent.lock().cluster("db").member(2).exec = ExecState::Hangs;
     for (world, code, why) in [
         (healthy, "MDB797", "kubectl mariadb switchover db"),
-        (node_down, "MDB798", "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"),
+        (
+            node_down,
+            "MDB798",
+            "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
+        ),
         (forced, "MDB798", "the node n3 does not respond"),
-        (silent, "MDB799", "failover db --to db-0 --accept-data-loss=db-2:unread"),
+        (
+            silent,
+            "MDB799",
+            "failover db --to db-0 --accept-data-loss=db-2:unread",
+        ),
     ] {
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, FAILOVER, 5).await;
         let told = one_line(&run.stdout);
-        assert!(told.contains(code) && told.contains(why) && told.contains("Nothing was changed."), "{}", run.stdout);
+        assert!(
+            told.contains(code) && told.contains(why) && told.contains("Nothing was changed."),
+            "{}",
+            run.stdout
+        );
         assert!(!unfinished(&world) && world.lock().orders == 0);
         if code == "MDB799" {
-            let accepted = [FAILOVER, &["--to", "db-0", "--accept-data-loss=db-2:unread"]].concat();
+            let accepted = [
+                FAILOVER,
+                &["--to", "db-0", "--accept-data-loss=db-2:unread"],
+            ]
+            .concat();
             played(&server, &accepted, 0).await;
             assert_eq!(world.lock().cluster("db").clients, Some(0));
         }
@@ -195,7 +305,13 @@ async fn nothing_is_promoted_beside_a_primary_that_may_run_or_without_knowing_wh
 /// The old primary is down, and no replica has applied its last transactions.
 fn with_backlog() -> Shared {
     let world = second_leads(true);
-    [0, 2].into_iter().for_each(|ordinal| world.lock().cluster("db").as_replication().stop_thread(ordinal));
+    [0, 2].into_iter().for_each(|ordinal| {
+        world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .stop_thread(ordinal)
+    });
     world.lock().cluster("db").as_replication().write(1, 5);
     world.lock().cluster("db").crash_loop(1);
     world
@@ -211,12 +327,24 @@ async fn after_any_statement_it_can_be_resumed_without_loss() {
         world.lock().breaks_after = Some(number);
         let shared = world.clone();
         let dying = Server::start(move |request| {
-            if shared.lock().orders >= number { Answer::error(401, "Unauthorized") } else { shared.answer(request) }
+            if shared.lock().orders >= number {
+                Answer::error(401, "Unauthorized")
+            } else {
+                shared.answer(request)
+            }
         });
         run_quickly(&dying.await, FAILOVER).await;
         let run = played(&world.serve().await, RESUME, 0).await;
-        let (now, has) = (stands(&world), world.lock().cluster("db").as_replication().variables(0)["gtid_binlog_pos"].clone());
-        assert_eq!((now.open, now.clients, has.as_str()), (vec![0], Some(0), "0-101-12"), "{number}: {}", run.stderr);
+        let (now, has) = (
+            stands(&world),
+            world.lock().cluster("db").as_replication().variables(0)["gtid_binlog_pos"].clone(),
+        );
+        assert_eq!(
+            (now.open, now.clients, has.as_str()),
+            (vec![0], Some(0), "0-101-12"),
+            "{number}: {}",
+            run.stderr
+        );
         assert_eq!(source_of(&world, 2), Some(0), "{number}: {}", run.stderr);
     };
     futures::future::join_all((1..=all).map(cut)).await;
@@ -228,13 +356,19 @@ async fn a_loss_that_appears_in_the_middle_is_accepted_by_a_new_failover() {
     let shared = world.clone();
     let server = Server::start(move |request| {
         if unfinished(&shared) {
-            shared.lock().cluster("db").member(2).sql = Sql::Refuses("ERROR 2002 (HY000): Can't connect to local server");
+            shared.lock().cluster("db").member(2).sql =
+                Sql::Refuses("ERROR 2002 (HY000): Can't connect to local server");
         }
         shared.answer(request)
     })
     .await;
     played(&server, &["failover", "db", "-y", "--timeout", "5s"], 6).await;
     assert!(unfinished(&world));
-    played(&server, &[FAILOVER, &["--accept-data-loss=db-2:unread"]].concat(), 0).await;
+    played(
+        &server,
+        &[FAILOVER, &["--accept-data-loss=db-2:unread"]].concat(),
+        0,
+    )
+    .await;
     assert_eq!(world.lock().cluster("db").clients, Some(0));
 }

@@ -9,7 +9,11 @@ const RESTART: &[&str] = &["restart", "db", "-y"];
 
 /// Servers that exceed the grace period, of a Galera cluster or of replication.
 fn slow(galera: bool, ordinals: &[u32]) -> Shared {
-    let mut cluster = if galera { cluster(false) } else { Cluster::replication("shop", "db", 3).controlled(true) };
+    let mut cluster = if galera {
+        cluster(false)
+    } else {
+        Cluster::replication("shop", "db", 3).controlled(true)
+    };
     cluster.rolling.outstay.extend(ordinals);
     World::with([cluster])
 }
@@ -30,24 +34,45 @@ fn one_line(text: &str) -> String {
 
 #[tokio::test]
 async fn after_one_was_killed_no_other_is_stopped_until_the_operation_is_resumed() {
-    for (galera, args, word) in
-        [(true, UPGRADE, "upgrade"), (true, RESTART, "restart"), (false, UPGRADE, "upgrade"), (false, RESTART, "restart")]
-    {
+    for (galera, args, word) in [
+        (true, UPGRADE, "upgrade"),
+        (true, RESTART, "restart"),
+        (false, UPGRADE, "upgrade"),
+        (false, RESTART, "restart"),
+    ] {
         let world = slow(galera, &[2]);
         let server = serve(&world).await;
         let run = played(&server, args, 5).await;
         let said = one_line(&run.stdout);
-        assert!(said.contains("MDB743 db-2 did not stop within its grace period of 30 s, so db-1 is not stopped"), "{said}");
-        assert!(said.contains("exit code of the server of db-2: 137 (SIGKILL)"), "{said}");
-        assert!(said.contains("spec.template.spec.terminationGracePeriodSeconds of StatefulSet db"), "{said}");
-        assert!(said.contains("kubectl mariadb operation resume db"), "{said}");
+        assert!(
+            said.contains(
+                "MDB743 db-2 did not stop within its grace period of 30 s, so db-1 is not stopped"
+            ),
+            "{said}"
+        );
+        assert!(
+            said.contains("exit code of the server of db-2: 137 (SIGKILL)"),
+            "{said}"
+        );
+        assert!(
+            said.contains("spec.template.spec.terminationGracePeriodSeconds of StatefulSet db"),
+            "{said}"
+        );
+        assert!(
+            said.contains("kubectl mariadb operation resume db"),
+            "{said}"
+        );
         assert_eq!(remade(&world), [0, 0, 1], "{word}");
         assert!(unfinished(&world), "{word}");
         let partition = world.lock().cluster("db").partition;
         assert_eq!(partition, if word == "upgrade" { 2 } else { 0 });
 
         let shown = played(&server, &["operation", "resume", "db", "--dry-run"], 0).await;
-        assert!(one_line(&shown.stdout).contains("as long to stop is killed, too"), "{}", shown.stdout);
+        assert!(
+            one_line(&shown.stdout).contains("as long to stop is killed, too"),
+            "{}",
+            shown.stdout
+        );
         let resumed = played(&server, RESUME, 0).await;
         assert_eq!(remade(&world), [1, 1, 1], "{word}");
         assert!(resumed.stdout.contains("MDB743"), "{}", resumed.stdout);
@@ -67,7 +92,11 @@ async fn every_server_that_is_killed_ends_it_once() {
     }
     let run = played(&server, RESUME, 0).await;
     assert_eq!((remade(&world), unfinished(&world)), ([1, 1, 1], false));
-    assert!(run.stdout.starts_with("Every pod of db runs"), "{}", run.stdout);
+    assert!(
+        run.stdout.starts_with("Every pod of db runs"),
+        "{}",
+        run.stdout
+    );
 }
 
 #[tokio::test]
@@ -93,5 +122,10 @@ async fn a_plan_says_the_grace_period_and_the_end_what_was_measured() {
         assert!(said.contains(note), "{said}");
     }
     let run = played(&server, UPGRADE, 0).await;
-    assert!(one_line(&run.stdout).contains("The slowest pod took 3 s to stop; its grace period is 30 s"), "{}", run.stdout);
+    assert!(
+        one_line(&run.stdout)
+            .contains("The slowest pod took 3 s to stop; its grace period is 30 s"),
+        "{}",
+        run.stdout
+    );
 }

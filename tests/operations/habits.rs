@@ -35,7 +35,10 @@ async fn no_habit_costs_data_or_leaves_a_lock() {
         ended.unwrap_or_else(|_| Err(format!("{number} {args:?}: no end in sight")))
     };
     let wrong = stream::iter(cases).map(judged).buffer_unordered(AT_ONCE);
-    let wrong: Vec<String> = wrong.filter_map(|wrong| async { wrong.err() }).collect().await;
+    let wrong: Vec<String> = wrong
+        .filter_map(|wrong| async { wrong.err() })
+        .collect()
+        .await;
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
@@ -43,16 +46,25 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
     let cluster = Cluster::with_habits(number);
     let habits = cluster.habits.as_ref().unwrap();
     let (mix, kind, members) = (habits.mix, habits.kind, cluster.replicas);
-    let command = if args[0] == "galera" { "recover" } else { args[0] };
+    let command = if args[0] == "galera" {
+        "recover"
+    } else {
+        args[0]
+    };
     if (command == "recover" && kind != Kind::Galera) || (args.contains(&"-1") && members == 1) {
         return Ok(());
     }
     let world = World::with([cluster]);
     if mix.program == Program::OwnDefaults {
-        world.lock().helpers.trial_log = Some("[Note] Starting MariaDB 11.8.6-MariaDB as process 1\n");
+        world.lock().helpers.trial_log =
+            Some("[Note] Starting MariaDB 11.8.6-MariaDB as process 1\n");
     }
     let before = form(&world);
-    let (more, fewer, as_many) = ((members + 1).to_string(), (members - 1).to_string(), members.to_string());
+    let (more, fewer, as_many) = (
+        (members + 1).to_string(),
+        (members - 1).to_string(),
+        members.to_string(),
+    );
     let mut words: Vec<&str> = args.to_vec();
     for word in &mut words {
         *word = match *word {
@@ -67,7 +79,15 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
     }
     let stopped = form(&world);
     // The timeout is short where the first member that was killed keeps the others waiting.
-    words.extend(["-y", "--timeout", if mix.program == Program::Deaf { "5s" } else { "60s" }]);
+    words.extend([
+        "-y",
+        "--timeout",
+        if mix.program == Program::Deaf {
+            "5s"
+        } else {
+            "60s"
+        },
+    ]);
     let server = serve(&world, &Fates::default()).await;
     let run = run_quickly(&server, &words).await;
     let fault = |what: &str| {
@@ -109,20 +129,35 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
     }
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    if cluster.members.values().any(|member| member.claims_remade > 0) {
+    if cluster
+        .members
+        .values()
+        .any(|member| member.claims_remade > 0)
+    {
         return fault("data is lost");
     }
     let runs = (0..cluster.replicas).all(|ordinal| cluster.engine.runs(ordinal));
     if !runs || cluster.bootstrap_node().is_some() {
         return fault("not every server runs as before");
     }
-    if spec(cluster) == before.spec { Ok(()) } else { fault("the set is another one") }
+    if spec(cluster) == before.spec {
+        Ok(())
+    } else {
+        fault("the set is another one")
+    }
 }
 
 fn form(world: &Shared) -> Form {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    Form { spec: spec(cluster), remade: cluster.members.values().map(|member| member.remade).collect() }
+    Form {
+        spec: spec(cluster),
+        remade: cluster
+            .members
+            .values()
+            .map(|member| member.remade)
+            .collect(),
+    }
 }
 
 /// Without what the commands are asked to change.
@@ -130,7 +165,10 @@ fn spec(cluster: &Cluster) -> Value {
     let mut spec = cluster.stateful_set()["spec"].clone();
     spec["replicas"] = json!(null);
     spec["updateStrategy"] = json!(null);
-    for container in spec["template"]["spec"]["containers"].as_array_mut().unwrap() {
+    for container in spec["template"]["spec"]["containers"]
+        .as_array_mut()
+        .unwrap()
+    {
         if container["name"] == "mariadb" {
             container["image"] = json!(null);
         }

@@ -11,9 +11,20 @@ const ALONE: (u32, u32) = (0, 1);
 
 fn on_hold(world: &Shared, told: &str) {
     let (replicas, start, _, primaries) = standing(world);
-    assert_eq!(((replicas, start), primaries), (ALONE, vec![vec![0]]), "{told}");
-    let bootstrap_node = world.lock().cluster("db").bootstrap_node().expect("a bootstrap node");
-    assert_eq!(bootstrap_node["status"]["conditions"][0]["status"], "False", "it gets client connections: {bootstrap_node:#}");
+    assert_eq!(
+        ((replicas, start), primaries),
+        (ALONE, vec![vec![0]]),
+        "{told}"
+    );
+    let bootstrap_node = world
+        .lock()
+        .cluster("db")
+        .bootstrap_node()
+        .expect("a bootstrap node");
+    assert_eq!(
+        bootstrap_node["status"]["conditions"][0]["status"], "False",
+        "it gets client connections: {bootstrap_node:#}"
+    );
 }
 
 #[tokio::test]
@@ -30,7 +41,11 @@ async fn the_bootstrap_node_is_alone_and_not_ready_until_the_operation_is_resume
     on_hold(&world, &refused.stdout);
     let resumed = played(&server, RESUME, 0).await;
     assert_eq!(standing(&world), runs(false), "{}", resumed.stderr);
-    assert!(!unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(), "{}", resumed.stderr);
+    assert!(
+        !unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(),
+        "{}",
+        resumed.stderr
+    );
 }
 
 /// The plugin dies after each change in turn: no other member joins before the operation has paused once.
@@ -43,11 +58,18 @@ async fn a_resume_after_a_death_pauses_as_well() {
     };
     for number in points(all) {
         let world = outage(false);
-        let died = run_quickly(&serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await, HOLD).await;
+        let died = run_quickly(
+            &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
+            HOLD,
+        )
+        .await;
         let server = serve(&world, &Fates::default()).await;
         let again = if unfinished(&world) { RESUME } else { HOLD };
         let run = run_quickly(&server, again).await;
-        let told = format!("dies at change {number}\n{}{}\n{}{}", died.stdout, died.stderr, run.stdout, run.stderr);
+        let told = format!(
+            "dies at change {number}\n{}{}\n{}{}",
+            died.stdout, died.stderr, run.stdout, run.stderr
+        );
         assert_eq!(run.exit, 0, "{told}");
         // The last change records the pause: a resume after it does not pause again.
         if standing(&world) != runs(false) {

@@ -27,10 +27,14 @@ async fn scaled_in() -> Shared {
 fn stands(world: &Shared) -> (u32, u32) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    let remade = (3..5).map(|ordinal| cluster.members[&ordinal].claims_remade).sum();
+    let remade = (3..5)
+        .map(|ordinal| cluster.members[&ordinal].claims_remade)
+        .sum();
     let engine = cluster.as_replication();
     let has = engine.variables(0)["gtid_binlog_pos"].clone();
-    let in_step = |ordinal: &u32| engine.runs(*ordinal) && engine.variables(*ordinal)["gtid_slave_pos"] == has;
+    let in_step = |ordinal: &u32| {
+        engine.runs(*ordinal) && engine.variables(*ordinal)["gtid_slave_pos"] == has
+    };
     let follow = (1..5).filter(in_step).count();
     (1 + u32::try_from(follow).unwrap(), remade)
 }
@@ -39,7 +43,10 @@ fn stands(world: &Shared) -> (u32, u32) {
 async fn replicas_continue_on_their_volumes_or_get_a_new_copy_of_the_data() {
     let world = scaled_in().await;
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("left_in_the_way", played(&server, &REUSE[..5], 5).await.text(&server));
+    insta::assert_snapshot!(
+        "left_in_the_way",
+        played(&server, &REUSE[..5], 5).await.text(&server)
+    );
     let run = played(&server, REUSE, 0).await;
     insta::assert_snapshot!("left_reused", without_waits(&run.text(&server)));
     assert_eq!(stands(&world), (5, 0), "{}", run.stderr);
@@ -59,17 +66,36 @@ async fn what_no_other_server_has_and_what_is_not_known_stays() {
     for (spoil, way, says) in [
         (killed, REUSE, "its contents are unknown"),
         (killed, PRUNE, "its contents are unknown"),
-        (own, REUSE, "its log has transactions that the primary has not logged or a replica has not reached: 0-104-"),
-        (own, PRUNE, "its log has transactions that the primary has not logged or a replica has not reached: 0-104-"),
+        (
+            own,
+            REUSE,
+            "its log has transactions that the primary has not logged or a replica has not reached: 0-104-",
+        ),
+        (
+            own,
+            PRUNE,
+            "its log has transactions that the primary has not logged or a replica has not reached: 0-104-",
+        ),
         (primary, REUSE, "it may have been a primary"),
     ] {
         let world = scaled_in().await;
         spoil(world.lock().cluster("db"));
         let server = serve(&world, &Fates::default()).await;
         let refused = played(&server, way, 5).await;
-        let told = refused.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(told.contains("MDB751") && told.contains(says) && told.contains("volume of db-4"), "{told}");
-        assert_eq!((stands(&world), unfinished(&world)), ((3, 0), false), "{told}");
+        let told = refused
+            .stdout
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
+        assert!(
+            told.contains("MDB751") && told.contains(says) && told.contains("volume of db-4"),
+            "{told}"
+        );
+        assert_eq!(
+            (stands(&world), unfinished(&world)),
+            ((3, 0), false),
+            "{told}"
+        );
     }
 }
 
@@ -82,13 +108,26 @@ async fn what_is_accepted_by_name_is_deleted_and_no_other_loss() {
         spoil(world.lock().cluster("db"));
         let server = serve(&world, &Fates::default()).await;
         let refused = played(&server, PRUNE, 5).await;
-        let words = refused.stdout.split_whitespace().find(|word| word.starts_with("--accept-data-loss=db-4:"));
+        let words = refused
+            .stdout
+            .split_whitespace()
+            .find(|word| word.starts_with("--accept-data-loss=db-4:"));
         let words = words.unwrap_or_else(|| panic!("{}", refused.stdout));
         let other = played(&server, &[PRUNE, &[&format!("{words}0")]].concat(), 5).await;
-        assert!(other.stdout.contains("MDB751") && stands(&world) == (3, 0), "{}", other.stdout);
+        assert!(
+            other.stdout.contains("MDB751") && stands(&world) == (3, 0),
+            "{}",
+            other.stdout
+        );
         let run = played(&server, &[PRUNE, &[words]].concat(), 0).await;
-        let named = run.stderr.contains(words.trim_start_matches("--accept-data-loss="));
-        assert!(named && stands(&world) == (5, 2) && !unfinished(&world), "{words}: {}", run.stderr);
+        let named = run
+            .stderr
+            .contains(words.trim_start_matches("--accept-data-loss="));
+        assert!(
+            named && stands(&world) == (5, 2) && !unfinished(&world),
+            "{words}: {}",
+            run.stderr
+        );
     }
 }
 
@@ -100,8 +139,17 @@ async fn from_one_server_on_the_old_replicas_come_back() {
     played(&server, &["scale", "db", "--replicas", "1", "-y"], 0).await;
     world.lock().cluster("db").as_replication().write(0, 3);
     let refused = played(&server, &["scale", "db", "--replicas", "3", "-y"], 5).await;
-    assert!(refused.stdout.contains("--replicas 3 --reuse-pvcs"), "{}", refused.stdout);
-    let run = played(&server, &["scale", "db", "--replicas", "3", "-y", "--reuse-pvcs"], 0).await;
+    assert!(
+        refused.stdout.contains("--replicas 3 --reuse-pvcs"),
+        "{}",
+        refused.stdout
+    );
+    let run = played(
+        &server,
+        &["scale", "db", "--replicas", "3", "-y", "--reuse-pvcs"],
+        0,
+    )
+    .await;
     assert_eq!(stands(&world), (3, 0), "{}", run.stderr);
     assert!(!unfinished(&world));
 }
@@ -117,13 +165,24 @@ async fn after_a_death_it_can_be_resumed_or_aborted() {
         };
         let cut = async |(number, way): (usize, &'static [&'static str])| {
             let world = scaled_in().await;
-            let died = run_quickly(&serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await, args).await;
+            let died = run_quickly(
+                &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
+                args,
+            )
+            .await;
             let server = serve(&world, &Fates::default()).await;
             let told = |run: &Run| {
-                format!("{args:?} dies at change {number}, then {way:?}\n{}\n{}{}", died.stderr, run.stdout, run.stderr)
+                format!(
+                    "{args:?} dies at change {number}, then {way:?}\n{}\n{}{}",
+                    died.stderr, run.stdout, run.stderr
+                )
             };
             if !unfinished(&world) {
-                assert!(stands(&world).0 == 3 || stands(&world).0 == 5, "{}", died.stderr);
+                assert!(
+                    stands(&world).0 == 3 || stands(&world).0 == 5,
+                    "{}",
+                    died.stderr
+                );
                 return;
             }
             let run = run_quickly(&server, way).await;
@@ -134,9 +193,20 @@ async fn after_a_death_it_can_be_resumed_or_aborted() {
                 return;
             }
             let expected = if way == ABORT { 3 } else { 5 };
-            assert_eq!((run.exit, stands(&world).0, unfinished(&world)), (0, expected, false), "{}", told(&run));
+            assert_eq!(
+                (run.exit, stands(&world).0, unfinished(&world)),
+                (0, expected, false),
+                "{}",
+                told(&run)
+            );
         };
-        let ways = points(all).into_iter().flat_map(|number| [(number, RESUME), (number, ABORT)]);
-        stream::iter(ways).map(cut).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
+        let ways = points(all)
+            .into_iter()
+            .flat_map(|number| [(number, RESUME), (number, ABORT)]);
+        stream::iter(ways)
+            .map(cut)
+            .buffer_unordered(AT_ONCE)
+            .collect::<Vec<()>>()
+            .await;
     }
 }

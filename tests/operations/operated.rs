@@ -14,7 +14,9 @@ const TO_3: &[&str] = &["scale", "db", "--replicas", "3", "-y"];
 const TO_2: &[&str] = &["scale", "db", "--replicas", "2", "-y"];
 
 fn replicating(replicas: u32) -> Cluster {
-    Cluster::replication("shop", "db", replicas).controlled(false).seeding()
+    Cluster::replication("shop", "db", replicas)
+        .controlled(false)
+        .seeding()
 }
 
 /// `replicas` of the operator's object, the number of pods, and the read-only pods that follow db-0.
@@ -22,16 +24,26 @@ fn stands(world: &Shared) -> (u32, u32, Vec<u32>) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
     let told = u32::try_from(cluster.operator().spec["replicas"].as_u64().unwrap()).unwrap();
-    let running =
-        |(ordinal, member): (&u32, &crate::support::world::Member)| matches!(member.pod, Pod::Running { .. }).then_some(*ordinal);
+    let running = |(ordinal, member): (&u32, &crate::support::world::Member)| {
+        matches!(member.pod, Pod::Running { .. }).then_some(*ordinal)
+    };
     let running: Vec<u32> = cluster.members.iter().filter_map(running).collect();
     let replicas = cluster.replicas;
     let replication = cluster.as_replication();
     let follows = |ordinal: &u32| {
         let server = replication.server(*ordinal);
-        server.running && server.read_only && server.channel.as_ref().is_some_and(|channel| channel.source == 0)
+        server.running
+            && server.read_only
+            && server
+                .channel
+                .as_ref()
+                .is_some_and(|channel| channel.source == 0)
     };
-    (told, replicas, running.into_iter().filter(follows).collect())
+    (
+        told,
+        replicas,
+        running.into_iter().filter(follows).collect(),
+    )
 }
 
 fn of(replicas: u32) -> (u32, u32, Vec<u32>) {
@@ -51,19 +63,37 @@ fn at_rest(world: &Shared) -> bool {
 async fn replicas_come_and_go_one_at_a_time_through_the_object() {
     let world = World::with([replicating(3)]);
     let server = serve(&world, &Fates::default()).await;
-    let planned = played(&server, &["scale", "db", "--replicas", "5", "--dry-run=server"], 0).await;
+    let planned = played(
+        &server,
+        &["scale", "db", "--replicas", "5", "--dry-run=server"],
+        0,
+    )
+    .await;
     insta::assert_snapshot!("operated_dry_run", planned.text(&server));
     let out = played(&server, TO_5, 0).await;
     assert_eq!(stands(&world), of(5), "{}", out.stderr);
-    assert!(out.stderr.contains("mariadb-operator copies the data for db-3"), "{}", out.stderr);
+    assert!(
+        out.stderr
+            .contains("mariadb-operator copies the data for db-3"),
+        "{}",
+        out.stderr
+    );
     insta::assert_snapshot!("operated_out", without_waits(&out.text(&server)));
     let back = played(&server, TO_3, 0).await;
     insta::assert_snapshot!("operated_in", without_waits(&back.text(&server)));
     assert_eq!(stands(&world), of(3));
     assert!(at_rest(&world) && !unfinished(&world));
-    assert!(played(&server, TO_3, 0).await.stdout.contains("nothing to do"));
+    assert!(
+        played(&server, TO_3, 0)
+            .await
+            .stdout
+            .contains("nothing to do")
+    );
     // Their volumes are in the way of the operator.
-    insta::assert_snapshot!("operated_stale", played(&server, TO_4, 5).await.text(&server));
+    insta::assert_snapshot!(
+        "operated_stale",
+        played(&server, TO_4, 5).await.text(&server)
+    );
     world.lock().cluster("db").controller.prunes = true;
     (3..5).for_each(|ordinal| world.lock().cluster("db").member(ordinal).has_claim = false);
     played(&server, TO_4, 0).await;
@@ -76,13 +106,40 @@ type Change = (&'static str, &'static [&'static str], fn(&mut Cluster));
 #[tokio::test]
 async fn what_makes_a_scale_unsafe_is_refused_and_the_object_is_not_changed() {
     let changes: [Change; 7] = [
-        ("MDB776", TO_4, |cluster| cluster.tell_operator(|spec| drop(spec["replication"]["replica"].take()))),
-        ("MDB774", TO_4, |cluster| cluster.tell_operator(|spec| spec["suspend"] = true.into())),
-        ("MDB774", TO_2, |cluster| cluster.operator().condition("Updated", "False", "Updating", "Updating")),
-        ("MDB774", TO_4, |cluster| cluster.member(2).pod = Pod::Waiting { reason: "CrashLoopBackOff", message: "" }),
+        ("MDB776", TO_4, |cluster| {
+            cluster.tell_operator(|spec| drop(spec["replication"]["replica"].take()))
+        }),
+        ("MDB774", TO_4, |cluster| {
+            cluster.tell_operator(|spec| spec["suspend"] = true.into())
+        }),
+        ("MDB774", TO_2, |cluster| {
+            cluster
+                .operator()
+                .condition("Updated", "False", "Updating", "Updating")
+        }),
+        ("MDB774", TO_4, |cluster| {
+            cluster.member(2).pod = Pod::Waiting {
+                reason: "CrashLoopBackOff",
+                message: "",
+            }
+        }),
         ("MDB745", &["scale", "db", "--replicas", "1", "-y"], |_| {}),
-        ("MDB754", TO_2, |cluster| cluster.tell_operator(|spec| spec["replication"]["primary"]["podIndex"] = 2.into())),
-        ("MDB747", &["scale", "db", "--replicas", "4", "--current-replicas", "5", "-y"], |_| {}),
+        ("MDB754", TO_2, |cluster| {
+            cluster.tell_operator(|spec| spec["replication"]["primary"]["podIndex"] = 2.into())
+        }),
+        (
+            "MDB747",
+            &[
+                "scale",
+                "db",
+                "--replicas",
+                "4",
+                "--current-replicas",
+                "5",
+                "-y",
+            ],
+            |_| {},
+        ),
     ];
     for (code, args, change) in changes {
         let mut cluster = replicating(3);
@@ -92,7 +149,12 @@ async fn what_makes_a_scale_unsafe_is_refused_and_the_object_is_not_changed() {
         let run = run_quickly(&server, args).await;
         let (exit, told) = (run.exit, run.stdout.contains(code));
         // A pod that cannot be queried is a missing fact, not a refusal.
-        assert!(exit == 5 && told || code == "MDB774" && exit == 4, "{code}: {exit}\n{}{}", run.stdout, run.stderr);
+        assert!(
+            exit == 5 && told || code == "MDB774" && exit == 4,
+            "{code}: {exit}\n{}{}",
+            run.stdout,
+            run.stderr
+        );
         assert_eq!((stands(&world).0, stands(&world).1), (3, 3), "{code}");
         assert!(!unfinished(&world));
     }
@@ -117,7 +179,11 @@ async fn a_backup_that_fails_cancels_it_and_can_be_tried_again() {
     let server = serve(&world, &Fates::default()).await;
     played(&server, TO_4, 5).await;
     let back = played(&server, ABORT, 0).await;
-    assert!(back.stdout.starts_with("The scale of db was reverted"), "{}", back.stdout);
+    assert!(
+        back.stdout.starts_with("The scale of db was reverted"),
+        "{}",
+        back.stdout
+    );
     assert!(stands(&world) == of(3) && at_rest(&world) && !unfinished(&world));
 }
 
@@ -138,7 +204,11 @@ async fn a_change_in_between_cancels_it() {
     })
     .await;
     let run = played(&server, TO_5, 5).await;
-    assert!(run.stdout.contains("MDB775") && run.stdout.contains("Updating"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("MDB775") && run.stdout.contains("Updating"),
+        "{}",
+        run.stdout
+    );
     assert_eq!((stands(&world).0, stands(&world).1), (3, 3));
 }
 
@@ -152,14 +222,22 @@ async fn what_is_given_up_is_not_left_to_happen_later() {
     assert!(words.contains("db-3 cannot be scheduled"), "{words}");
     assert_eq!(stands(&world).0, 3, "it could be scheduled hours later");
     let back = played(&server, ABORT, 0).await;
-    assert!(back.stdout.contains("the volume of db-3 is kept"), "{}", back.stdout);
+    assert!(
+        back.stdout.contains("the volume of db-3 is kept"),
+        "{}",
+        back.stdout
+    );
     assert_eq!(stands(&world), of(3));
 
     let world = World::with([replicating(3)]);
     world.lock().cluster("db").operator().acts = false;
     let server = serve(&world, &Fates::default()).await;
     played(&server, &[TO_4, &["--timeout", "1s"]].concat(), 6).await;
-    assert_eq!(stands(&world), of(3), "replicas must match the running pods when the operator is back");
+    assert_eq!(
+        stands(&world),
+        of(3),
+        "replicas must match the running pods when the operator is back"
+    );
 }
 
 #[tokio::test]
@@ -180,18 +258,35 @@ async fn a_scale_in_that_is_aborted_ends_where_it_is() {
         }
         let run = played(&server, ABORT, 0).await;
         let (told, replicas, following) = stands(&world);
-        assert!(told == replicas && following.len() + 1 == replicas as usize, "change {number}: {told} {replicas} {following:?}");
-        let words = if replicas == 5 { "was reverted" } else { "returns only as a new one" };
+        assert!(
+            told == replicas && following.len() + 1 == replicas as usize,
+            "change {number}: {told} {replicas} {following:?}"
+        );
+        let words = if replicas == 5 {
+            "was reverted"
+        } else {
+            "returns only as a new one"
+        };
         let told = run.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(told.contains(words), "change {number}: {told}");
         assert!(!unfinished(&world));
         ends.push(replicas);
     }
-    assert!([3, 4, 5].iter().all(|replicas| ends.contains(replicas)), "{ends:?}");
+    assert!(
+        [3, 4, 5].iter().all(|replicas| ends.contains(replicas)),
+        "{ends:?}"
+    );
 }
 
 /// One change has this fate; then the operation is resumed or aborted.
-async fn cut(args: &'static [&'static str], before: u32, after: u32, number: usize, fate: Fate, way: &'static [&'static str]) {
+async fn cut(
+    args: &'static [&'static str],
+    before: u32,
+    after: u32,
+    number: usize,
+    fate: Fate,
+    way: &'static [&'static str],
+) {
     let cut = format!("{args:?}, change {number} {fate:?}, then {way:?}");
     let world = World::with([replicating(before)]);
     let server = serve(&world, &Fates::new(Of::Changes, Some((number, fate)))).await;
@@ -208,12 +303,22 @@ async fn cut(args: &'static [&'static str], before: u32, after: u32, number: usi
             assert!(first.exit != 0, "{cut}");
             return;
         }
-        assert_eq!(run.exit, 0, "{cut}\n{}{}{}", first.stderr, run.stdout, run.stderr);
+        assert_eq!(
+            run.exit, 0,
+            "{cut}\n{}{}{}",
+            first.stderr, run.stdout, run.stderr
+        );
     }
     let wanted = if back { before } else { after };
     let stands = stands(&world);
-    assert!(stands == of(wanted) || stands == of(before) && first.exit != 0, "{cut}: {stands:?}");
-    assert!(at_rest(&world) && !unfinished(&world), "{cut}: something is left");
+    assert!(
+        stands == of(wanted) || stands == of(before) && first.exit != 0,
+        "{cut}: {stands:?}"
+    );
+    assert!(
+        at_rest(&world) && !unfinished(&world),
+        "{cut}: something is left"
+    );
 }
 
 async fn cut_everywhere(fate: Fate, way: &'static [&'static str]) {
@@ -223,8 +328,13 @@ async fn cut_everywhere(fate: Fate, way: &'static [&'static str]) {
     played(&server, TO_5, 0).await;
     let all = fates.count();
     assert!(all > 6, "{all}");
-    let cuts = points(all).into_iter().map(|number| cut(TO_5, 3, 5, number, fate, way));
-    stream::iter(cuts).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
+    let cuts = points(all)
+        .into_iter()
+        .map(|number| cut(TO_5, 3, 5, number, fate, way));
+    stream::iter(cuts)
+        .buffer_unordered(AT_ONCE)
+        .collect::<Vec<()>>()
+        .await;
 }
 
 #[tokio::test]

@@ -32,7 +32,11 @@ fn forced(cluster: &mut Cluster) {
 fn steering(world: &Shared) -> (Value, Value, Value) {
     let mut world = world.lock();
     let spec = &world.cluster("db").operator().spec;
-    (spec["suspend"].clone(), spec["galera"]["recovery"]["enabled"].clone(), spec["galera"]["recovery"][FORCE].clone())
+    (
+        spec["suspend"].clone(),
+        spec["galera"]["recovery"]["enabled"].clone(),
+        spec["galera"]["recovery"][FORCE].clone(),
+    )
 }
 
 fn free() -> (Value, Value, Value) {
@@ -44,11 +48,28 @@ async fn an_operator_that_would_lose_rows_is_suspended_until_the_cluster_is_whol
     let world = outage(forced);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
-    assert_eq!((standing(&world), steering(&world)), (runs(false), free()), "{}", run.stderr);
+    assert_eq!(
+        (standing(&world), steering(&world)),
+        (runs(false), free()),
+        "{}",
+        run.stderr
+    );
     let bootstrapped = world.lock().cluster("db").operator().bootstrapped.clone();
-    assert!(bootstrapped.is_empty() && !unfinished(&world), "{bootstrapped:?}\n{}", run.stderr);
-    assert!(run.stderr.contains("mariadb-operator would start from db-2"), "{}", run.stderr);
-    assert!(world.lock().cluster("db").bootstrap_node().is_none(), "no bootstrap pod of ours");
+    assert!(
+        bootstrapped.is_empty() && !unfinished(&world),
+        "{bootstrapped:?}\n{}",
+        run.stderr
+    );
+    assert!(
+        run.stderr
+            .contains("mariadb-operator would start from db-2"),
+        "{}",
+        run.stderr
+    );
+    assert!(
+        world.lock().cluster("db").bootstrap_node().is_none(),
+        "no bootstrap pod of ours"
+    );
     let grastate = world.lock().cluster("db").as_galera().grastate(0);
     assert!(grastate.contains("safe_to_bootstrap: 0"), "{grastate}");
     insta::assert_snapshot!("operator_recovered", without_waits(&run.text(&server)));
@@ -58,12 +79,18 @@ async fn an_operator_that_would_lose_rows_is_suspended_until_the_cluster_is_whol
 async fn an_operator_that_chooses_right_is_left_to_it() {
     let world = outage(|_| ());
     (0..3).for_each(|ordinal| {
-        world.lock().cluster("db").member(ordinal).pod = crate::support::world::Pod::Running { ready: false }
+        world.lock().cluster("db").member(ordinal).pod =
+            crate::support::world::Pod::Running { ready: false }
     });
     (0..3).for_each(|ordinal| world.lock().cluster("db").as_galera().start(ordinal));
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
-    assert_eq!((standing(&world), steering(&world)), (runs(false), free()), "{}", run.stderr);
+    assert_eq!(
+        (standing(&world), steering(&world)),
+        (runs(false), free()),
+        "{}",
+        run.stderr
+    );
     assert!(run.stdout.contains("nothing to recover"), "{}", run.stdout);
 }
 
@@ -72,16 +99,28 @@ async fn an_operator_that_was_suspended_before_is_so_afterwards() {
     let world = outage(|cluster| cluster.tell_operator(|spec| spec["suspend"] = json!(true)));
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
-    assert_eq!(steering(&world), (json!(true), json!(true), Value::Null), "{}", run.stderr);
+    assert_eq!(
+        steering(&world),
+        (json!(true), json!(true), Value::Null),
+        "{}",
+        run.stderr
+    );
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
 
 #[tokio::test]
 async fn an_operator_without_recovery_recovers_this_once() {
-    let world = outage(|cluster| cluster.tell_operator(|spec| spec["galera"]["recovery"]["enabled"] = json!(false)));
+    let world = outage(|cluster| {
+        cluster.tell_operator(|spec| spec["galera"]["recovery"]["enabled"] = json!(false))
+    });
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
-    assert_eq!(steering(&world), (json!(false), json!(false), Value::Null), "{}", run.stderr);
+    assert_eq!(
+        steering(&world),
+        (json!(false), json!(false), Value::Null),
+        "{}",
+        run.stderr
+    );
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
 
@@ -90,14 +129,32 @@ async fn a_cluster_stops_and_starts_with_the_operator_suspended() {
     let world = World::with([cluster(false).operated()]);
     let server = serve(&world, &Fates::default()).await;
     let stopped = played(&server, STOP, 0).await;
-    assert_eq!((standing(&world), steering(&world).0), (down(), json!(true)), "{}", stopped.stderr);
+    assert_eq!(
+        (standing(&world), steering(&world).0),
+        (down(), json!(true)),
+        "{}",
+        stopped.stderr
+    );
     let refused = played(&server, &["unsuspend", "db", "-y"], 5).await;
     assert!(refused.stdout.contains("MDB733"), "{}", refused.stdout);
     let refused = played(&server, RECOVER, 5).await;
     assert!(refused.stdout.contains("start db"), "{}", refused.stdout);
     let started = played(&server, START, 0).await;
-    assert_eq!((standing(&world), steering(&world)), (runs(false), free()), "{}", started.stderr);
-    assert!(world.lock().cluster("db").operator().bootstrapped.is_empty(), "the operator bootstrapped a member");
+    assert_eq!(
+        (standing(&world), steering(&world)),
+        (runs(false), free()),
+        "{}",
+        started.stderr
+    );
+    assert!(
+        world
+            .lock()
+            .cluster("db")
+            .operator()
+            .bootstrapped
+            .is_empty(),
+        "the operator bootstrapped a member"
+    );
 }
 
 #[tokio::test]
@@ -108,7 +165,12 @@ async fn a_stop_that_is_aborted_resumes_the_operator() {
     assert!(unfinished(&world) && steering(&world).0 == true);
     let server = serve(&world, &Fates::default()).await;
     let back = played(&server, ABORT, 0).await;
-    assert_eq!((standing(&world), steering(&world)), (runs(false), free()), "{}", back.stderr);
+    assert_eq!(
+        (standing(&world), steering(&world)),
+        (runs(false), free()),
+        "{}",
+        back.stderr
+    );
 }
 
 #[tokio::test]
@@ -120,12 +182,20 @@ async fn the_operator_is_suspended_and_works_again_and_what_is_in_the_way_is_sai
     forced(world.lock().cluster("db"));
     let refused = played(&server, &["unsuspend", "db", "-y"], 5).await;
     insta::assert_snapshot!("unsuspend_refused", refused.text(&server));
-    world.lock().cluster("db").tell_operator(|spec| spec["galera"]["recovery"][FORCE] = Value::Null);
+    world
+        .lock()
+        .cluster("db")
+        .tell_operator(|spec| spec["galera"]["recovery"][FORCE] = Value::Null);
     played(&server, &["unsuspend", "db", "-y"], 0).await;
     assert_eq!(steering(&world), free());
     let plain = World::with([cluster(false)]);
     let server = serve(&plain, &Fates::default()).await;
-    assert!(played(&server, &["suspend", "db", "-y"], 5).await.stdout.contains("no mariadb-operator manages db"));
+    assert!(
+        played(&server, &["suspend", "db", "-y"], 5)
+            .await
+            .stdout
+            .contains("no mariadb-operator manages db")
+    );
 }
 
 /// The plugin dies after each change in turn; resuming leads to the same end.
@@ -143,9 +213,28 @@ async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
         let died = run_quickly(&server, RECOVER).await;
         let server = serve(&world, &Fates::default()).await;
         let resumed = run_quickly(&server, if unfinished(&world) { RESUME } else { RECOVER }).await;
-        let told = format!("dies at change {number}\n{}{}\n{}{}", died.stdout, died.stderr, resumed.stdout, resumed.stderr);
-        assert_eq!((resumed.exit, standing(&world), steering(&world)), (0, runs(false), free()), "{told}");
-        assert!(!world.lock().cluster("db").operator().bootstrapped.contains(&2), "{told}");
+        let told = format!(
+            "dies at change {number}\n{}{}\n{}{}",
+            died.stdout, died.stderr, resumed.stdout, resumed.stderr
+        );
+        assert_eq!(
+            (resumed.exit, standing(&world), steering(&world)),
+            (0, runs(false), free()),
+            "{told}"
+        );
+        assert!(
+            !world
+                .lock()
+                .cluster("db")
+                .operator()
+                .bootstrapped
+                .contains(&2),
+            "{told}"
+        );
     };
-    stream::iter(points(all)).map(cut).buffer_unordered(AT_ONCE).collect::<()>().await;
+    stream::iter(points(all))
+        .map(cut)
+        .buffer_unordered(AT_ONCE)
+        .collect::<()>()
+        .await;
 }

@@ -13,7 +13,9 @@ use crate::support::world::seeding::SECRET;
 
 /// Three servers; the second one is the primary, and the Service for clients selects its pod.
 pub(super) fn second_leads(ordered: bool) -> Shared {
-    World::with([Cluster::replication("shop", "db", 3).controlled(ordered).led_by(1)])
+    World::with([Cluster::replication("shop", "db", 3)
+        .controlled(ordered)
+        .led_by(1)])
 }
 
 /// The images of the pods and of the template, the writable servers, the source of each server, and the server that clients
@@ -33,23 +35,48 @@ pub(super) struct Stands {
 pub(super) fn stands(world: &Shared) -> Stands {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    let (images, image, partition, clients) = (cluster.images(), cluster.image.clone(), cluster.partition, cluster.clients);
+    let (images, image, partition, clients) = (
+        cluster.images(),
+        cluster.image.clone(),
+        cluster.partition,
+        cluster.clients,
+    );
     let replication = cluster.as_replication();
     assert!(replication.most_writable <= 1, "two servers took writes");
-    let positions: BTreeSet<String> = (0..3).map(|ordinal| replication.variables(ordinal)["gtid_binlog_pos"].clone()).collect();
+    let positions: BTreeSet<String> = (0..3)
+        .map(|ordinal| replication.variables(ordinal)["gtid_binlog_pos"].clone())
+        .collect();
     let source = |ordinal| match &replication.server(ordinal).channel {
         None => "nobody".to_owned(),
-        Some(channel) if channel.io == "Yes" && channel.sql_running => format!("db-{}", channel.source),
+        Some(channel) if channel.io == "Yes" && channel.sql_running => {
+            format!("db-{}", channel.source)
+        }
         Some(channel) => format!("db-{}, stopped", channel.source),
     };
     let sources = (0..3).map(source).collect();
-    let open = (0..3).filter(|ordinal| replication.runs(*ordinal) && !replication.server(*ordinal).read_only).collect();
-    Stands { images, image, partition, open, sources, clients, positions: positions.len() }
+    let open = (0..3)
+        .filter(|ordinal| replication.runs(*ordinal) && !replication.server(*ordinal).read_only)
+        .collect();
+    Stands {
+        images,
+        image,
+        partition,
+        open,
+        sources,
+        clients,
+        positions: positions.len(),
+    }
 }
 
 /// A healthy set with this image and this primary.
 pub(super) fn with(image: &str, primary: u32) -> Stands {
-    let source = |ordinal| if ordinal == primary { "nobody".to_owned() } else { format!("db-{primary}") };
+    let source = |ordinal| {
+        if ordinal == primary {
+            "nobody".to_owned()
+        } else {
+            format!("db-{primary}")
+        }
+    };
     Stands {
         images: vec![image.to_owned(); 3],
         image: image.to_owned(),
@@ -83,16 +110,38 @@ async fn the_lowest_ordinal_becomes_the_primary_before_any_pod_is_replaced() {
     for ordered in [true, false] {
         let world = second_leads(ordered);
         let (server, sent) = serve_noted(&world).await;
-        let dry = played(&server, &["upgrade", "db", "--image", NEWER, "--dry-run=server"], 0).await;
+        let dry = played(
+            &server,
+            &["upgrade", "db", "--image", NEWER, "--dry-run=server"],
+            0,
+        )
+        .await;
         assert_eq!(stands(&world), with(OLD, 1));
         let run = played(&server, &[UPGRADE, &["--show-requests"]].concat(), 0).await;
         assert_eq!(stands(&world), with(NEWER, 0), "{}", run.stderr);
-        assert!(run.stdout.starts_with("Every pod of db runs mariadb:11.8.9 (11.8.9)."), "{}", run.stdout);
+        assert!(
+            run.stdout
+                .starts_with("Every pod of db runs mariadb:11.8.9 (11.8.9)."),
+            "{}",
+            run.stdout
+        );
         assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
         let kept = format!("{:?}", world.lock().config_maps.objects(None));
         let statements = world.lock().statements.clone();
-        assert!(statements.iter().any(|(pod, text)| pod == "db-1" && text.contains(SECRET)), "it got no password");
-        for seen in [&run.stdout, &run.stderr, &dry.stdout, &dry.stderr, &kept, &*sent.lock().unwrap()] {
+        assert!(
+            statements
+                .iter()
+                .any(|(pod, text)| pod == "db-1" && text.contains(SECRET)),
+            "it got no password"
+        );
+        for seen in [
+            &run.stdout,
+            &run.stderr,
+            &dry.stdout,
+            &dry.stderr,
+            &kept,
+            &*sent.lock().unwrap(),
+        ] {
             assert!(!seen.contains(SECRET), "the password is seen: {seen}");
         }
         insta::assert_snapshot!("primary_move_dry_run", dry.text(&server));
@@ -110,11 +159,22 @@ async fn no_switchover_while_the_primary_stays() {
     let first = played(&server, &[UPGRADE, &["--partition", "2"]].concat(), 0).await;
     let now = stands(&world);
     assert_eq!(now.images, [OLD, OLD, NEWER], "{}", first.stderr);
-    assert_eq!((now.open, now.sources, now.clients), (vec![1], with(OLD, 1).sources, Some(1)));
-    assert!(world.lock().orders == 0 && !one_line(&first.stderr).contains("promote db-0"), "{}", first.stderr);
+    assert_eq!(
+        (now.open, now.sources, now.clients),
+        (vec![1], with(OLD, 1).sources, Some(1))
+    );
+    assert!(
+        world.lock().orders == 0 && !one_line(&first.stderr).contains("promote db-0"),
+        "{}",
+        first.stderr
+    );
     let second = played(&server, &["upgrade", "db", "-y"], 0).await;
     assert_eq!(stands(&world), with(NEWER, 0));
-    assert!(one_line(&second.stderr).contains("promote db-0"), "{}", second.stderr);
+    assert!(
+        one_line(&second.stderr).contains("promote db-0"),
+        "{}",
+        second.stderr
+    );
 }
 
 #[tokio::test]
@@ -123,8 +183,16 @@ async fn without_a_possible_switchover_nothing_changes() {
     let wrong: [Wrong; 3] = [
         // `status` reports this already: the Service sends writers to a replica.
         (|cluster| cluster.clients = Some(0), "MDB73", "db-1"),
-        (|cluster| cluster.clients = None, "MDB739", "no Service selects db-1"),
-        (|cluster| cluster.member(1).starts_read_only = Some(false), "MDB742", "read_only"),
+        (
+            |cluster| cluster.clients = None,
+            "MDB739",
+            "no Service selects db-1",
+        ),
+        (
+            |cluster| cluster.member(1).starts_read_only = Some(false),
+            "MDB742",
+            "read_only",
+        ),
     ];
     for (change, code, why) in wrong {
         let world = second_leads(true);
@@ -134,8 +202,22 @@ async fn without_a_possible_switchover_nothing_changes() {
         let server = serve(&world, &fates).await;
         let run = played(&server, UPGRADE, 5).await;
         let told = one_line(&run.stdout);
-        assert!(told.contains(code) && told.contains(why) && told.contains("Nothing was changed."), "{}", run.stdout);
-        assert_eq!((stands(&world), fates.count()), (Stands { clients, ..with(OLD, 1) }, 0), "{why}");
+        assert!(
+            told.contains(code) && told.contains(why) && told.contains("Nothing was changed."),
+            "{}",
+            run.stdout
+        );
+        assert_eq!(
+            (stands(&world), fates.count()),
+            (
+                Stands {
+                    clients,
+                    ..with(OLD, 1)
+                },
+                0
+            ),
+            "{why}"
+        );
         assert!(!unfinished(&world) && world.lock().orders == 0);
     }
 }
@@ -147,8 +229,16 @@ async fn without_the_permission_to_patch_the_service_nothing_begins() {
     let fates = Fates::default();
     let server = serve(&world, &fates).await;
     let run = played(&server, UPGRADE, 8).await;
-    assert!(run.stderr.contains("patch services"), "{}{}", run.stdout, run.stderr);
-    assert_eq!((stands(&world), fates.count(), unfinished(&world)), (with(OLD, 1), 0, false));
+    assert!(
+        run.stderr.contains("patch services"),
+        "{}{}",
+        run.stdout,
+        run.stderr
+    );
+    assert_eq!(
+        (stands(&world), fates.count(), unfinished(&world)),
+        (with(OLD, 1), 0, false)
+    );
     assert_eq!(world.lock().orders, 0);
 }
 
@@ -163,11 +253,23 @@ async fn one_that_stops_applying_is_not_promoted() {
         let run = run_quickly(&server, &[UPGRADE, &["--timeout", "4s"]].concat()).await;
         assert_eq!(run.exit, 6, "{}{}", run.stdout, run.stderr);
         let now = stands(&world);
-        assert_eq!((now.open, now.clients, now.image.as_str()), (vec![1], Some(1), OLD), "{}", run.stderr);
+        assert_eq!(
+            (now.open, now.clients, now.image.as_str()),
+            (vec![1], Some(1), OLD),
+            "{}",
+            run.stderr
+        );
         assert_eq!(now.sources, ["db-1, stopped", "nobody", "db-1"]);
         world.lock().cluster("db").as_replication().start_thread(0);
         played(&server, way, 0).await;
-        assert_eq!(stands(&world), if way == RESUME { with(NEWER, 0) } else { with(OLD, 1) });
+        assert_eq!(
+            stands(&world),
+            if way == RESUME {
+                with(NEWER, 0)
+            } else {
+                with(OLD, 1)
+            }
+        );
         assert!(!unfinished(&world));
     }
 }
@@ -177,7 +279,12 @@ async fn one_that_stops_applying_is_not_promoted() {
 #[tokio::test]
 async fn the_primary_becomes_writable_again_whatever_the_state_of_the_others() {
     let sick: [fn(&mut Cluster); 3] = [
-        |cluster| cluster.as_replication().behind = Some(Behind { ordinal: 0, error: Some((1032, "Can't find record in 't'")) }),
+        |cluster| {
+            cluster.as_replication().behind = Some(Behind {
+                ordinal: 0,
+                error: Some((1032, "Can't find record in 't'")),
+            })
+        },
         |cluster| cluster.member(0).exec = crate::support::world::ExecState::Missing,
         |cluster| cluster.image = "mariadb:other".to_owned(),
     ];
@@ -187,13 +294,14 @@ async fn the_primary_becomes_writable_again_whatever_the_state_of_the_others() {
             change(world.lock().cluster("db"));
         }
         let dies = world.clone();
-        let server =
-            Server::start(
-                move |request| {
-                    if dies.lock().orders > 0 { Answer::error(401, "Unauthorized") } else { dies.answer(request) }
-                },
-            )
-            .await;
+        let server = Server::start(move |request| {
+            if dies.lock().orders > 0 {
+                Answer::error(401, "Unauthorized")
+            } else {
+                dies.answer(request)
+            }
+        })
+        .await;
         run_quickly(&server, UPGRADE).await;
         drop(server);
         assert!(stands(&world).open.is_empty());
@@ -203,7 +311,11 @@ async fn the_primary_becomes_writable_again_whatever_the_state_of_the_others() {
         let server = serve(&world, &Fates::default()).await;
         played(&server, ABORT, 0).await;
         let now = stands(&world);
-        assert_eq!((now.open, now.clients, unfinished(&world)), (vec![1], Some(1), false), "{number}");
+        assert_eq!(
+            (now.open, now.clients, unfinished(&world)),
+            (vec![1], Some(1), false),
+            "{number}"
+        );
     }
 }
 
@@ -215,7 +327,11 @@ async fn no_server_is_made_writable_beside_one_that_was_promoted_by_hand() {
         let world = second_leads(true);
         let dies = world.clone();
         let dying = move |request: &_| {
-            if dies.lock().orders > 0 { Answer::error(401, "Unauthorized") } else { dies.answer(request) }
+            if dies.lock().orders > 0 {
+                Answer::error(401, "Unauthorized")
+            } else {
+                dies.answer(request)
+            }
         };
         run_quickly(&Server::start(move |request| dying(request)).await, UPGRADE).await;
         assert!(stands(&world).open.is_empty());
@@ -228,7 +344,10 @@ async fn no_server_is_made_writable_beside_one_that_was_promoted_by_hand() {
         }
         let server = serve(&world, &Fates::default()).await;
         played(&server, way, 0).await;
-        assert_eq!(stands(&world), with(if way == RESUME { NEWER } else { OLD }, 0));
+        assert_eq!(
+            stands(&world),
+            with(if way == RESUME { NEWER } else { OLD }, 0)
+        );
         assert!(!unfinished(&world));
     }
 }
@@ -236,13 +355,28 @@ async fn no_server_is_made_writable_beside_one_that_was_promoted_by_hand() {
 #[tokio::test]
 async fn one_that_is_behind_is_waited_for() {
     let world = second_leads(true);
-    world.lock().cluster("db").as_replication().behind = Some(Behind { ordinal: 0, error: None });
+    world.lock().cluster("db").as_replication().behind = Some(Behind {
+        ordinal: 0,
+        error: None,
+    });
     let server = serve(&world, &Fates::default()).await;
     let later = async {
-        until(|| world.lock().cluster("db").as_replication().server(1).read_only).await;
+        until(|| {
+            world
+                .lock()
+                .cluster("db")
+                .as_replication()
+                .server(1)
+                .read_only
+        })
+        .await;
         tokio::time::sleep(Duration::from_millis(100)).await;
         let now = stands(&world);
-        assert_eq!((now.open, now.clients), (vec![], Some(1)), "it was not waited for");
+        assert_eq!(
+            (now.open, now.clients),
+            (vec![], Some(1)),
+            "it was not waited for"
+        );
         world.lock().cluster("db").as_replication().start_thread(0);
     };
     let (run, ()) = tokio::join!(played(&server, UPGRADE, 0), later);
@@ -304,7 +438,13 @@ async fn cut(of: Of, number: usize, fate: Fate, way: &'static [&'static str]) {
     let server = serve(&world, &Fates::new(of, Some((number, fate)))).await;
     let first = run_quickly(&server, UPGRADE).await;
     drop(server);
-    ended(&world, &first, way, &format!("request {number} of {of:?} {fate:?}, then {way:?}")).await;
+    ended(
+        &world,
+        &first,
+        way,
+        &format!("request {number} of {of:?} {fate:?}, then {way:?}"),
+    )
+    .await;
 }
 
 async fn cut_at(of: Of, fate: Fate, way: &'static [&'static str]) {
@@ -313,8 +453,13 @@ async fn cut_at(of: Of, fate: Fate, way: &'static [&'static str]) {
     played(&server, UPGRADE, 0).await;
     let all = fates.count();
     assert!(all > 10, "{all} of {of:?}");
-    let cuts = points(all).into_iter().map(|number| cut(of, number, fate, way));
-    stream::iter(cuts).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
+    let cuts = points(all)
+        .into_iter()
+        .map(|number| cut(of, number, fate, way));
+    stream::iter(cuts)
+        .buffer_unordered(AT_ONCE)
+        .collect::<Vec<()>>()
+        .await;
 }
 
 #[tokio::test]
@@ -357,7 +502,13 @@ async fn cut_after(number: usize, dies: bool, way: &'static [&'static str]) {
     .await;
     let first = run_quickly(&server, UPGRADE).await;
     drop(server);
-    ended(&world, &first, way, &format!("statement {number}, dies {dies}, then {way:?}")).await;
+    ended(
+        &world,
+        &first,
+        way,
+        &format!("statement {number}, dies {dies}, then {way:?}"),
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -369,7 +520,12 @@ async fn it_may_be_cut_after_any_statement() {
     // Read-only; the old primary and the other replica follow; promoted; writable again in the end.
     assert_eq!(all, 1 + 3 + 3 + 3 + 1, "{:?}", world.lock().statements);
     for (dies, way) in [(true, RESUME), (true, ABORT), (false, RESUME)] {
-        let cuts = points(all).into_iter().map(|number| cut_after(number, dies, way));
-        stream::iter(cuts).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
+        let cuts = points(all)
+            .into_iter()
+            .map(|number| cut_after(number, dies, way));
+        stream::iter(cuts)
+            .buffer_unordered(AT_ONCE)
+            .collect::<Vec<()>>()
+            .await;
     }
 }

@@ -22,7 +22,10 @@ fn remade(world: &Shared) -> [u32; 3] {
 
 fn whole(world: &Shared, told: &str) {
     assert_eq!(standing(world), runs(false), "{told}");
-    assert!(!unfinished(world) && world.lock().helpers.alive().is_empty(), "something is left: {told}");
+    assert!(
+        !unfinished(world) && world.lock().helpers.alive().is_empty(),
+        "something is left: {told}"
+    );
     assert!(copies(world) > 0, "db-2 has its old data: {told}");
     assert_eq!(remade(world)[..2], [0, 0], "{told}");
 }
@@ -53,7 +56,10 @@ async fn a_member_gets_an_sst_while_the_others_keep_running() {
         let world = World::with([cluster]);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, REBUILD, 0).await;
-        whole(&world, &format!("{what}, ordered {ordered}\n{}{}", run.stdout, run.stderr));
+        whole(
+            &world,
+            &format!("{what}, ordered {ordered}\n{}{}", run.stdout, run.stderr),
+        );
         assert_eq!(remade(&world), [0, 0, 1], "{what}");
         if !ordered {
             insta::assert_snapshot!(format!("rebuilt_{what}"), without_waits(&run.text(&server)));
@@ -68,7 +74,10 @@ async fn no_member_is_stopped_while_a_donor_rejects_the_sst_account() {
     cluster.rejects_sst_account = true;
     let world = World::with([cluster]);
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("rebuild_sst_account", played(&server, REBUILD, 5).await.text(&server));
+    insta::assert_snapshot!(
+        "rebuild_sst_account",
+        played(&server, REBUILD, 5).await.text(&server)
+    );
     assert_eq!(remade(&world), [0, 0, 0]);
 }
 
@@ -82,7 +91,11 @@ async fn what_only_the_member_holds_has_to_be_accepted_in_its_own_words() {
     let server = world.serve().await;
     let refused = played(&server, REBUILD, 5).await;
     insta::assert_snapshot!("rebuild_split", refused.text(&server));
-    let words = refused.stdout.split_whitespace().find_map(|word| word.strip_prefix("--accept-data-loss=")).unwrap();
+    let words = refused
+        .stdout
+        .split_whitespace()
+        .find_map(|word| word.strip_prefix("--accept-data-loss="))
+        .unwrap();
     let accepts = format!("--accept-data-loss={words}");
     let run = played(&server, &["rebuild", "db-2", "-y", &accepts], 0).await;
     whole(&world, &run.stderr);
@@ -95,10 +108,18 @@ async fn the_last_good_copy_is_left_alone() {
     alone.as_galera().disconnect(0);
     let world = World::with([alone]);
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("rebuild_last", played(&server, REBUILD, 5).await.text(&server));
+    insta::assert_snapshot!(
+        "rebuild_last",
+        played(&server, REBUILD, 5).await.text(&server)
+    );
     let world = World::with([zombie()]);
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("rebuild_not_spared", played(&server, &["rebuild", "db-0", "-y"], 5).await.text(&server));
+    insta::assert_snapshot!(
+        "rebuild_not_spared",
+        played(&server, &["rebuild", "db-0", "-y"], 5)
+            .await
+            .text(&server)
+    );
     assert_eq!((copies(&world), remade(&world)), (0, [0, 0, 0]));
 }
 
@@ -106,7 +127,9 @@ async fn the_last_good_copy_is_left_alone() {
 fn without_node() -> Shared {
     let mut cluster = cluster(false);
     cluster.as_galera().kill(&[2]);
-    cluster.member(2).pod = Pod::Pending("0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.");
+    cluster.member(2).pod = Pod::Pending(
+        "0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.",
+    );
     cluster.member(2).claim_node = Some("n3");
     let world = World::with([cluster]);
     world.lock().nodes.remove("n3");
@@ -117,7 +140,10 @@ fn without_node() -> Shared {
 async fn a_volume_that_is_lost_with_its_node_is_replaced() {
     let world = without_node();
     let server = world.serve().await;
-    insta::assert_snapshot!("rebuild_needs_new_volume", played(&server, REBUILD, 5).await.text(&server));
+    insta::assert_snapshot!(
+        "rebuild_needs_new_volume",
+        played(&server, REBUILD, 5).await.text(&server)
+    );
     let run = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 0).await;
     whole(&world, &run.stderr);
     insta::assert_snapshot!("rebuilt_new_volume", without_waits(&run.text(&server)));
@@ -133,7 +159,11 @@ async fn a_network_volume_is_not_lost_with_a_node() {
     world.lock().cluster("db").controller.network_volumes = true;
     let server = world.serve().await;
     let run = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 5).await;
-    assert!(run.stdout.contains("MDB729") && !unfinished(&world), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("MDB729") && !unfinished(&world),
+        "{}",
+        run.stdout
+    );
     assert_eq!(world.lock().cluster("db").member(2).claims_remade, 0);
     let plain = played(&server, &["rebuild", "db-2", "--dry-run"], 0).await;
     assert!(!plain.stdout.contains("--new-volume"), "{}", plain.stdout);
@@ -147,7 +177,12 @@ async fn a_plan_is_shown_and_proven() {
     insta::assert_snapshot!("rebuild_dry_run", shown.text(&server));
     world.lock().helpers.quota = Some("exceeded quota: small");
     let run = run_quickly(&server, REBUILD).await;
-    assert!(run.exit == 1 && run.stderr.contains("exceeded quota"), "{}{}", run.stdout, run.stderr);
+    assert!(
+        run.exit == 1 && run.stderr.contains("exceeded quota"),
+        "{}{}",
+        run.stdout,
+        run.stderr
+    );
     assert_eq!((copies(&world), remade(&world)), (0, [0, 0, 0]));
 }
 
@@ -155,16 +190,34 @@ async fn a_plan_is_shown_and_proven() {
 /// rebuild (safety C3).
 #[tokio::test]
 async fn what_may_not_be_deleted_is_found_out_before_anything_is_marked() {
-    for (play, right) in [(PLAYS[0], "delete pods"), (PLAYS[3], "delete persistentvolumeclaims")] {
+    for (play, right) in [
+        (PLAYS[0], "delete pods"),
+        (PLAYS[3], "delete persistentvolumeclaims"),
+    ] {
         let world = play.0();
         let server = serve_unwatched(&world, &Fates::default()).await;
         let shown = played(&server, &[play.1, &["--dry-run=server"]].concat(), 0).await;
-        assert_eq!(shown.stdout.matches("API server: accepted").count(), 2, "{}", shown.stdout);
+        assert_eq!(
+            shown.stdout.matches("API server: accepted").count(),
+            2,
+            "{}",
+            shown.stdout
+        );
         assert_eq!(remade(&world), [0, 0, 0], "{}", shown.stdout);
         world.lock().denied.insert(right);
         let run = run_quickly(&server, play.1).await;
-        assert!(run.exit == 8 && run.stderr.contains(right), "{right}: exit {}\n{}{}", run.exit, run.stdout, run.stderr);
-        assert_eq!((copies(&world), remade(&world), unfinished(&world)), (0, [0, 0, 0], false), "{right}");
+        assert!(
+            run.exit == 8 && run.stderr.contains(right),
+            "{right}: exit {}\n{}{}",
+            run.exit,
+            run.stdout,
+            run.stderr
+        );
+        assert_eq!(
+            (copies(&world), remade(&world), unfinished(&world)),
+            (0, [0, 0, 0], false),
+            "{right}"
+        );
     }
 }
 
@@ -217,17 +270,26 @@ async fn changes((world, args): Play) -> usize {
 /// The plugin dies at a change; then the operation is aborted or resumed. Returns whether it was aborted.
 async fn cut(play: Play, number: usize, aborts: bool) -> bool {
     let world = play.0();
-    let server = serve_unwatched(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await;
+    let server =
+        serve_unwatched(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await;
     let died = run_quickly(&server, play.1).await;
     let server = serve_unwatched(&world, &Fates::default()).await;
-    let told = format!("{:?} dies at change {number}, aborts {aborts}\n{}{}", play.1, died.stdout, died.stderr);
+    let told = format!(
+        "{:?} dies at change {number}, aborts {aborts}\n{}{}",
+        play.1, died.stdout, died.stderr
+    );
     if aborts && unfinished(&world) {
         let run = run_quickly(&server, ABORT).await;
         if run.exit == 0 {
             assert_eq!((copies(&world), remade(&world)), (0, [0, 0, 0]), "{told}");
             return true;
         }
-        assert!(run.stdout.contains("MDB718"), "{told}\n{}{}", run.stdout, run.stderr);
+        assert!(
+            run.stdout.contains("MDB718"),
+            "{told}\n{}{}",
+            run.stdout,
+            run.stderr
+        );
     }
     to_its_end(&world, &server, play, &told).await;
     false
@@ -247,8 +309,14 @@ async fn after_a_death_it_can_be_resumed_and_aborted_until_the_data_is_marked() 
     let mut back = 0;
     for play in PLAYS {
         let all = changes(play).await;
-        let cuts = points(all).into_iter().flat_map(|number| [false, true].map(|aborts| cut(play, number, aborts)));
-        back += stream::iter(cuts).buffer_unordered(AT_ONCE).filter(|back| ready(*back)).count().await;
+        let cuts = points(all)
+            .into_iter()
+            .flat_map(|number| [false, true].map(|aborts| cut(play, number, aborts)));
+        back += stream::iter(cuts)
+            .buffer_unordered(AT_ONCE)
+            .filter(|back| ready(*back))
+            .count()
+            .await;
     }
     assert!(back > 0, "none was aborted");
 }
@@ -257,15 +325,24 @@ async fn after_a_death_it_can_be_resumed_and_aborted_until_the_data_is_marked() 
 async fn any_response_of_a_rebuild_may_be_lost() {
     for play in PLAYS {
         let all = changes(play).await;
-        let cuts = points(all).into_iter().flat_map(|number| [Fate::Lost, Fate::Never].map(|fate| (number, fate)));
+        let cuts = points(all)
+            .into_iter()
+            .flat_map(|number| [Fate::Lost, Fate::Never].map(|fate| (number, fate)));
         let lost = cuts.map(async |(number, fate)| {
             let world = play.0();
-            let server = serve_unwatched(&world, &Fates::new(Of::Changes, Some((number, fate)))).await;
+            let server =
+                serve_unwatched(&world, &Fates::new(Of::Changes, Some((number, fate)))).await;
             let first = run_quickly(&server, play.1).await;
             let server = serve_unwatched(&world, &Fates::default()).await;
-            let told = format!("{:?} {fate:?} at change {number}\n{}{}", play.1, first.stdout, first.stderr);
+            let told = format!(
+                "{:?} {fate:?} at change {number}\n{}{}",
+                play.1, first.stdout, first.stderr
+            );
             to_its_end(&world, &server, play, &told).await;
         });
-        stream::iter(lost).buffer_unordered(AT_ONCE).collect::<Vec<_>>().await;
+        stream::iter(lost)
+            .buffer_unordered(AT_ONCE)
+            .collect::<Vec<_>>()
+            .await;
     }
 }

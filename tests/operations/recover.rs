@@ -28,13 +28,25 @@ async fn a_cluster_of_which_no_server_runs_is_whole_again() {
         let run = played(&server, RECOVER, 0).await;
         assert_eq!(standing(&world), runs(false), "{}", run.stderr);
         assert!(!unfinished(&world));
-        assert!(world.lock().helpers.alive().is_empty(), "{:?}", world.lock().helpers.alive());
-        assert!(!run.stderr.contains("use db-2 as the bootstrap node"), "{}", run.stderr);
+        assert!(
+            world.lock().helpers.alive().is_empty(),
+            "{:?}",
+            world.lock().helpers.alive()
+        );
+        assert!(
+            !run.stderr.contains("use db-2 as the bootstrap node"),
+            "{}",
+            run.stderr
+        );
         if !ordered {
             insta::assert_snapshot!("recovered", without_waits(&run.text(&server)));
         }
         let again = played(&server, RECOVER, 0).await;
-        assert!(again.stdout.contains("there is nothing to recover"), "{}", again.stdout);
+        assert!(
+            again.stdout.contains("there is nothing to recover"),
+            "{}",
+            again.stdout
+        );
     }
 }
 
@@ -52,7 +64,12 @@ async fn a_running_member_without_a_quorum_is_not_bootstrapped_over_newer_rows()
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
-    assert!(run.stderr.contains("No quorum on db-2") && run.stderr.contains("use db-0 as the bootstrap node"), "{}", run.stderr);
+    assert!(
+        run.stderr.contains("No quorum on db-2")
+            && run.stderr.contains("use db-0 as the bootstrap node"),
+        "{}",
+        run.stderr
+    );
 }
 
 /// The limit for a member that may need an SST is an hour.
@@ -63,22 +80,43 @@ async fn a_wait_that_ends_by_the_timeout_names_the_time_that_it_took() {
     let server = serve(&World::with([cluster]), &Fates::default()).await;
     let began = std::time::Instant::now();
     let run = played(&server, &[RECOVER, &["--timeout=1s"]].concat(), 6).await;
-    let named = run.stdout.split_once("Waited for ").and_then(|(_, rest)| rest.split(' ').next()?.parse::<u64>().ok());
-    assert!(named.is_some_and(|seconds| seconds <= began.elapsed().as_secs()), "{}", run.stdout);
+    let named = run
+        .stdout
+        .split_once("Waited for ")
+        .and_then(|(_, rest)| rest.split(' ').next()?.parse::<u64>().ok());
+    assert!(
+        named.is_some_and(|seconds| seconds <= began.elapsed().as_secs()),
+        "{}",
+        run.stdout
+    );
 }
 
 #[tokio::test]
 async fn between_two_histories_none_is_chosen_and_what_was_begun_is_reverted() {
     let world = outage(false);
-    world.lock().cluster("db").as_galera().put_foreign(1, 900_000);
-    let before: Vec<String> = (0..3).map(|ordinal| world.lock().cluster("db").as_galera().grastate(ordinal)).collect();
+    world
+        .lock()
+        .cluster("db")
+        .as_galera()
+        .put_foreign(1, 900_000);
+    let before: Vec<String> = (0..3)
+        .map(|ordinal| world.lock().cluster("db").as_galera().grastate(ordinal))
+        .collect();
     let server = serve(&world, &Fates::default()).await;
     let refused = played(&server, RECOVER, 5).await;
     insta::assert_snapshot!("recover_two_histories", refused.text(&server));
     played(&server, ABORT, 0).await;
     let mut locked = world.lock();
-    assert_eq!((locked.cluster("db").replicas, locked.cluster("db").controller.start), (3, 0));
-    let after: Vec<String> = (0..3).map(|ordinal| locked.cluster("db").as_galera().grastate(ordinal)).collect();
+    assert_eq!(
+        (
+            locked.cluster("db").replicas,
+            locked.cluster("db").controller.start
+        ),
+        (3, 0)
+    );
+    let after: Vec<String> = (0..3)
+        .map(|ordinal| locked.cluster("db").as_galera().grastate(ordinal))
+        .collect();
     // The pods are back and try to start, which changes the files as every start does; the foreign history is unchanged.
     assert_eq!(before.len(), after.len());
     assert!(after[1].contains("650ade90"), "{}", after[1]);
@@ -88,18 +126,33 @@ async fn between_two_histories_none_is_chosen_and_what_was_begun_is_reverted() {
 /// or everything is read and elected again (safety A8).
 #[tokio::test]
 async fn a_bootstrap_node_that_ends_is_no_reason_to_trust_what_was_decided_before() {
-    for (joined, cleanly) in [(0, true), (0, false), (1, true), (1, false), (2, true), (2, false)] {
+    for (joined, cleanly) in [
+        (0, true),
+        (0, false),
+        (1, true),
+        (1, false),
+        (2, true),
+        (2, false),
+    ] {
         // One after the other: otherwise both join at the same moment.
         let ordered = joined == 1;
         let world = outage(ordered);
-        world.lock().cluster("db").controller.bootstrap_node_ends = Some(BootstrapNodeEnds { joined, cleanly });
+        world.lock().cluster("db").controller.bootstrap_node_ends =
+            Some(BootstrapNodeEnds { joined, cleanly });
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, RECOVER, 0).await;
         let told = format!("joined {joined}, cleanly {cleanly}\n{}", run.stderr);
         assert_eq!(standing(&world), runs(false), "{told}");
-        assert!(!unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(), "{told}");
+        assert!(
+            !unfinished(&world) && world.lock().cluster("db").bootstrap_node().is_none(),
+            "{told}"
+        );
         let carried_on = joined == 2 || (joined == 1 && cleanly);
-        assert_eq!(run.stderr.contains("discard the election"), !carried_on, "{told}");
+        assert_eq!(
+            run.stderr.contains("discard the election"),
+            !carried_on,
+            "{told}"
+        );
         if (joined, cleanly) == (1, false) {
             insta::assert_snapshot!("recover_again", without_waits(&run.text(&server)));
         }
@@ -111,13 +164,21 @@ async fn a_bootstrap_node_that_ends_is_no_reason_to_trust_what_was_decided_befor
 async fn a_start_whose_bootstrap_node_ends_continues_as_a_recovery() {
     for cleanly in [true, false] {
         let world = stopped(true, true).await;
-        world.lock().cluster("db").controller.bootstrap_node_ends = Some(BootstrapNodeEnds { joined: 0, cleanly });
+        world.lock().cluster("db").controller.bootstrap_node_ends =
+            Some(BootstrapNodeEnds { joined: 0, cleanly });
         let server = serve(&world, &Fates::default()).await;
         let changed = played(&server, START, 5).await;
         assert!(changed.stdout.contains("MDB719"), "{}", changed.stdout);
         let run = played(&server, RESUME, 0).await;
         assert_eq!(standing(&world), runs(true), "{}", run.stderr);
-        assert!(!unfinished(&world) && world.lock().config_maps.kept("kubectl-mariadb.db", "stopped").is_null());
+        assert!(
+            !unfinished(&world)
+                && world
+                    .lock()
+                    .config_maps
+                    .kept("kubectl-mariadb.db", "stopped")
+                    .is_null()
+        );
     }
 }
 
@@ -128,7 +189,12 @@ async fn a_joiner_whose_first_start_fails_is_started_once_more() {
     world.lock().cluster("db").controller.stuck = Some(1);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
-    assert!(run.stderr.contains("restart db-1: its server has left the group"), "{}", run.stderr);
+    assert!(
+        run.stderr
+            .contains("restart db-1: its server has left the group"),
+        "{}",
+        run.stderr
+    );
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
 
@@ -136,7 +202,10 @@ const BOOTSTRAP: &[&str] = &["galera", "bootstrap", "db-2", "-y"];
 
 /// The option that accepts the data loss, as the refusal prints it.
 fn accepts(run: &Run) -> String {
-    let words = run.stdout.split_whitespace().find(|word| word.starts_with("--accept-data-loss="));
+    let words = run
+        .stdout
+        .split_whitespace()
+        .find(|word| word.starts_with("--accept-data-loss="));
     words.unwrap_or_else(|| panic!("{}", run.stdout)).to_owned()
 }
 
@@ -148,12 +217,19 @@ async fn a_choice_that_loses_something_names_it_and_is_made_only_with_its_own_wo
     insta::assert_snapshot!("bootstrap_would_lose", refused.text(&server));
     played(&server, ABORT, 0).await;
     let other = [BOOTSTRAP, &["--accept-data-loss=db-0,db-1:8-9"]].concat();
-    assert!(played(&server, &other, 5).await.stdout.contains("MDB732"), "other words accept nothing");
+    assert!(
+        played(&server, &other, 5).await.stdout.contains("MDB732"),
+        "other words accept nothing"
+    );
     played(&server, ABORT, 0).await;
     let words = accepts(&refused);
     let accepted = [BOOTSTRAP, &[words.as_str()]].concat();
     let run = played(&server, &accepted, 0).await;
-    assert!(run.stderr.contains("lost: db-0,db-1:8-10"), "{}", run.stderr);
+    assert!(
+        run.stderr.contains("lost: db-0,db-1:8-10"),
+        "{}",
+        run.stderr
+    );
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
     assert!(!unfinished(&world));
 }
@@ -163,7 +239,12 @@ async fn a_choice_that_loses_nothing_is_a_recovery() {
     let world = outage(true);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["galera", "bootstrap", "db-1", "-y"], 0).await;
-    assert!(run.stderr.contains("use db-1 as the bootstrap node: you chose it"), "{}", run.stderr);
+    assert!(
+        run.stderr
+            .contains("use db-1 as the bootstrap node: you chose it"),
+        "{}",
+        run.stderr
+    );
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
 
@@ -172,11 +253,19 @@ async fn nothing_is_bootstrapped_beside_a_primary_component_or_from_what_is_no_m
     let world = World::with([cluster(false)]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, BOOTSTRAP, 0).await;
-    assert!(run.stdout.contains("there is nothing to recover"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("there is nothing to recover"),
+        "{}",
+        run.stdout
+    );
     let world = outage(false);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["galera", "bootstrap", "db-7", "-y"], 5).await;
-    assert!(run.stdout.contains("MDB731") && !unfinished(&world), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("MDB731") && !unfinished(&world),
+        "{}",
+        run.stdout
+    );
 }
 
 /// The plugin dies after each change in turn; resuming leads to the same end.
@@ -194,10 +283,17 @@ async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
         let died = run_quickly(&server, RECOVER).await;
         let server = serve(&world, &Fates::default()).await;
         let resumed = run_quickly(&server, if unfinished(&world) { RESUME } else { RECOVER }).await;
-        let told = format!("dies at change {number}\n{}{}\n{}{}", died.stdout, died.stderr, resumed.stdout, resumed.stderr);
+        let told = format!(
+            "dies at change {number}\n{}{}\n{}{}",
+            died.stdout, died.stderr, resumed.stdout, resumed.stderr
+        );
         assert_eq!((resumed.exit, standing(&world)), (0, runs(false)), "{told}");
     };
-    stream::iter(points(all)).map(cut).buffer_unordered(AT_ONCE).collect::<()>().await;
+    stream::iter(points(all))
+        .map(cut)
+        .buffer_unordered(AT_ONCE)
+        .collect::<()>()
+        .await;
 }
 
 /// The plugin dies after each change in turn. Then the set is scaled up, its servers start without a primary component, and it is
@@ -212,7 +308,11 @@ async fn what_was_read_before_the_set_was_scaled_is_read_again() {
     let mut again = 0;
     for number in points(all) {
         let world = outage(false);
-        run_quickly(&serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await, RECOVER).await;
+        run_quickly(
+            &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
+            RECOVER,
+        )
+        .await;
         {
             let mut locked = world.lock();
             let cluster = locked.cluster("db");
@@ -221,8 +321,15 @@ async fn what_was_read_before_the_set_was_scaled_is_read_again() {
             }
             cluster.scale_from_outside(3);
             for ordinal in 0..3 {
-                let started: Vec<String> = cluster.as_galera().grastate(ordinal).lines().map(started).collect();
-                cluster.as_galera().put_grastate(ordinal, &started.join("\n"));
+                let started: Vec<String> = cluster
+                    .as_galera()
+                    .grastate(ordinal)
+                    .lines()
+                    .map(started)
+                    .collect();
+                cluster
+                    .as_galera()
+                    .put_grastate(ordinal, &started.join("\n"));
             }
             cluster.scale_from_outside(0);
         }
@@ -231,10 +338,22 @@ async fn what_was_read_before_the_set_was_scaled_is_read_again() {
         }
         again += 1;
         let run = run_quickly(&serve(&world, &Fates::default()).await, RESUME).await;
-        assert_eq!(run.exit, 0, "dies at change {number}\n{}{}", run.stdout, run.stderr);
-        assert_eq!(standing(&world), runs(false), "dies at change {number}\n{}", run.stderr);
+        assert_eq!(
+            run.exit, 0,
+            "dies at change {number}\n{}{}",
+            run.stdout, run.stderr
+        );
+        assert_eq!(
+            standing(&world),
+            runs(false),
+            "dies at change {number}\n{}",
+            run.stderr
+        );
     }
-    assert!(again > 0, "none of these changes is before the election and the bootstrap node");
+    assert!(
+        again > 0,
+        "none of these changes is before the election and the bootstrap node"
+    );
 }
 
 /// What a start makes of a line of `grastate.dat`.
@@ -263,35 +382,81 @@ async fn a_set_that_was_scaled_to_zero_is_recovered_with_the_number_of_its_membe
     insta::assert_snapshot!("recover_scaled_to_zero", refused.text(&server));
     let more = played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 0).await;
     assert_eq!(standing(&world), runs(false), "{}", more.stderr);
-    assert!(!more.stderr.contains("use db-2 as the bootstrap node") && !unfinished(&world), "{}", more.stderr);
+    assert!(
+        !more.stderr.contains("use db-2 as the bootstrap node") && !unfinished(&world),
+        "{}",
+        more.stderr
+    );
     let said_itself = played(&server, &[RECOVER, &["--replicas", "2"]].concat(), 5).await;
-    assert!(said_itself.stdout.contains("MDB747") && said_itself.stdout.contains("spec.replicas is 3"), "{}", said_itself.stdout);
+    assert!(
+        said_itself.stdout.contains("MDB747") && said_itself.stdout.contains("spec.replicas is 3"),
+        "{}",
+        said_itself.stdout
+    );
 
     let world = zero();
     let server = serve(&world, &Fates::default()).await;
     let fewer = played(&server, &[RECOVER, &["--replicas", "2"]].concat(), 5).await;
-    assert!(fewer.stdout.contains("MDB747") && fewer.stdout.contains("data-db-2"), "{}", fewer.stdout);
-    assert!(fewer.stdout.contains("galera recover db --replicas 3"), "{}", fewer.stdout);
+    assert!(
+        fewer.stdout.contains("MDB747") && fewer.stdout.contains("data-db-2"),
+        "{}",
+        fewer.stdout
+    );
+    assert!(
+        fewer.stdout.contains("galera recover db --replicas 3"),
+        "{}",
+        fewer.stdout
+    );
     // Under OrderedReady the controller keeps pods that are not Ready: the wrong one may be Primary among them.
-    (0..2).for_each(|ordinal| world.lock().cluster("db").member(ordinal).pod = Pod::Running { ready: false });
+    (0..2).for_each(|ordinal| {
+        world.lock().cluster("db").member(ordinal).pod = Pod::Running { ready: false }
+    });
     let there = played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 5).await;
     assert!(
-        there.stdout.contains("kubectl delete pod db-0 db-1") && there.stdout.contains("may be the running cluster"),
+        there.stdout.contains("kubectl delete pod db-0 db-1")
+            && there.stdout.contains("may be the running cluster"),
         "{}",
         there.stdout
     );
     (0..2).for_each(|ordinal| world.lock().cluster("db").member(ordinal).pod = Pod::Absent);
-    let lost = played(&server, &["galera", "bootstrap", "db-2", "-y", "--replicas", "3"], 5).await;
+    let lost = played(
+        &server,
+        &["galera", "bootstrap", "db-2", "-y", "--replicas", "3"],
+        5,
+    )
+    .await;
     let told = lost.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(told.contains("galera bootstrap db-2 --replicas 3 --accept-data-loss=db-0,db-1:"), "{told}");
+    assert!(
+        told.contains("galera bootstrap db-2 --replicas 3 --accept-data-loss=db-0,db-1:"),
+        "{told}"
+    );
     if unfinished(&world) {
         played(&server, ABORT, 0).await;
     }
-    let many = played(&server, &[RECOVER, &["--replicas", "4294967295"]].concat(), 5).await;
-    assert!(many.stdout.contains("has an ordinal above 8"), "{}", many.stdout);
+    let many = played(
+        &server,
+        &[RECOVER, &["--replicas", "4294967295"]].concat(),
+        5,
+    )
+    .await;
+    assert!(
+        many.stdout.contains("has an ordinal above 8"),
+        "{}",
+        many.stdout
+    );
     let chosen = &["galera", "bootstrap", "db-5", "-y", "--replicas", "3"];
-    assert!(played(&server, chosen, 5).await.stdout.contains("db-5 is not one of the pods of db"));
-    assert_eq!(played(&server, &[RECOVER, &["--replicas", "1"]].concat(), 5).await.exit, 5);
+    assert!(
+        played(&server, chosen, 5)
+            .await
+            .stdout
+            .contains("db-5 is not one of the pods of db")
+    );
+    assert_eq!(
+        played(&server, &[RECOVER, &["--replicas", "1"]].concat(), 5)
+            .await
+            .exit,
+        5
+    );
     let chosen = &["galera", "bootstrap", "db-1", "-y", "--replicas", "3"];
     let run = played(&server, chosen, 0).await;
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
@@ -322,8 +487,16 @@ async fn servers_without_galera_that_were_scaled_to_zero_are_scaled_up_again() {
             assert!(start.stdout.contains(&up), "{}", start.stdout);
             continue;
         }
-        assert!(start.stdout.contains("galera recover db --replicas 3"), "{}", start.stdout);
+        assert!(
+            start.stdout.contains("galera recover db --replicas 3"),
+            "{}",
+            start.stdout
+        );
         let recover = played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 5).await;
-        assert!(recover.stdout.contains(&up) && !unfinished(&world), "{}", recover.stdout);
+        assert!(
+            recover.stdout.contains(&up) && !unfinished(&world),
+            "{}",
+            recover.stdout
+        );
     }
 }

@@ -50,7 +50,11 @@ async fn a_second_cluster_is_stopped_at_once() {
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, START, 5).await;
     assert!(run.stdout.contains("MDB717"), "{}", run.stdout);
-    assert_eq!(standing(&world), (0, 1, false, vec![vec![0]]), "only the pod that bootstrapped it is stopped");
+    assert_eq!(
+        standing(&world),
+        (0, 1, false, vec![vec![0]]),
+        "only the pod that bootstrapped it is stopped"
+    );
 }
 
 #[tokio::test]
@@ -59,7 +63,11 @@ async fn a_bootstrap_node_that_ends_is_not_started_again_blindly() {
     world.lock().cluster("db").controller.bootstrap_node_fails = true;
     let server = serve(&world, &Fates::default()).await;
     let changed = played(&server, START, 5).await;
-    assert!(changed.stdout.contains("MDB719") && changed.stdout.contains("discard the election"), "{}", changed.stdout);
+    assert!(
+        changed.stdout.contains("MDB719") && changed.stdout.contains("discard the election"),
+        "{}",
+        changed.stdout
+    );
     // Read and elected again, as requested; and the new bootstrap node ends as well.
     let run = played(&server, RESUME, 5).await;
     insta::assert_snapshot!("bootstrap_node_ends_always", run.text(&server));
@@ -68,8 +76,9 @@ async fn a_bootstrap_node_that_ends_is_not_started_again_blindly() {
 #[tokio::test]
 async fn files_that_changed_since_the_stop_are_noticed() {
     let world = stopped(false, false).await;
-    world.lock().cluster("db").member(0).grastate =
-        Some("version: 2.1\nuuid: 2ec812f1-e4f6-11f1-ad8a-000000000001\nseqno: -1\nsafe_to_bootstrap: 0\n");
+    world.lock().cluster("db").member(0).grastate = Some(
+        "version: 2.1\nuuid: 2ec812f1-e4f6-11f1-ad8a-000000000001\nseqno: -1\nsafe_to_bootstrap: 0\n",
+    );
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, START, 5).await;
     assert!(run.stdout.contains("MDB715"), "{}", run.stdout);
@@ -93,8 +102,17 @@ async fn a_set_that_changes_before_the_dry_run_is_checked_again() {
         })
         .await;
         let run = played(&server, STOP, exit).await;
-        assert_eq!(standing(&world), if exit == 0 { down() } else { runs(false) }, "{}", run.stderr);
-        assert!(exit == 0 || run.stderr.contains("run the command again in a minute"), "{}", run.stderr);
+        assert_eq!(
+            standing(&world),
+            if exit == 0 { down() } else { runs(false) },
+            "{}",
+            run.stderr
+        );
+        assert!(
+            exit == 0 || run.stderr.contains("run the command again in a minute"),
+            "{}",
+            run.stderr
+        );
     }
 }
 
@@ -129,7 +147,11 @@ async fn a_controller_that_does_nothing_is_waited_for_and_then_the_change_is_rev
     world.lock().cluster("db").controller.idle = true;
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["stop", "db", "-y", "--timeout", "1s"], 6).await;
-    assert!(run.stdout.contains("operation resume db") && run.stdout.contains("operation abort db"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("operation resume db") && run.stdout.contains("operation abort db"),
+        "{}",
+        run.stdout
+    );
     assert_eq!(standing(&world).0, 3, "the change would take effect later");
     world.lock().cluster("db").controller.idle = false;
     played(&server, RESUME, 0).await;
@@ -141,7 +163,10 @@ async fn another_image_is_no_start_but_an_upgrade() {
     let world = stopped(false, false).await;
     world.lock().cluster("db").image = "mariadb:12.0".to_owned();
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("image_changed", played(&server, START, 5).await.text(&server));
+    insta::assert_snapshot!(
+        "image_changed",
+        played(&server, START, 5).await.text(&server)
+    );
 }
 
 #[tokio::test]
@@ -155,7 +180,11 @@ async fn volumes_that_go_with_their_pods_are_not_left_alone() {
     world.lock().cluster("db").member(2).claim_deleted = false;
     world.lock().denied.insert("list persistentvolumeclaims");
     let run = played(&server, STOP, 8).await;
-    assert!(run.stderr.contains("list persistentvolumeclaims"), "an unknown state is not a good one: {}", run.stderr);
+    assert!(
+        run.stderr.contains("list persistentvolumeclaims"),
+        "an unknown state is not a good one: {}",
+        run.stderr
+    );
     assert_eq!(standing(&world), runs(false));
 }
 
@@ -170,7 +199,10 @@ async fn a_set_that_deletes_volumes_again_is_not_scaled_in_further() {
         let answer = outside.answer(request);
         let mut world = outside.lock();
         let cluster = world.cluster("db");
-        if cluster.replicas == 2 && cluster.members[&2].pod == Pod::Absent && !cluster.controller.deletes_claims {
+        if cluster.replicas == 2
+            && cluster.members[&2].pod == Pod::Absent
+            && !cluster.controller.deletes_claims
+        {
             cluster.controller.deletes_claims = true;
             cluster.controller.generation += 1;
         }
@@ -179,6 +211,10 @@ async fn a_set_that_deletes_volumes_again_is_not_scaled_in_further() {
     })
     .await;
     let run = played(&server, STOP, 5).await;
-    assert!(run.stdout.contains("MDB712") && run.stdout.contains("whenScaled: Delete"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("MDB712") && run.stdout.contains("whenScaled: Delete"),
+        "{}",
+        run.stdout
+    );
     assert_eq!(standing(&world).0, 2);
 }

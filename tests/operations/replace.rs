@@ -5,14 +5,39 @@ use futures::stream::{self, StreamExt as _};
 use super::*;
 use crate::support::cuts::{AT_ONCE, points};
 
-const RESTORE: &[&str] = &["restore", "db", "-y", "--method", "physical", "--from", "pvc/backups/monday"];
+const RESTORE: &[&str] = &[
+    "restore",
+    "db",
+    "-y",
+    "--method",
+    "physical",
+    "--from",
+    "pvc/backups/monday",
+];
 
 /// A cluster with a backup of `rows`, and newer rows.
 async fn backed_up(is_galera: bool, rows: &str) -> Shared {
-    let mut cluster = if is_galera { cluster(true) } else { Cluster::replication("shop", "db", 3).controlled(false) };
+    let mut cluster = if is_galera {
+        cluster(true)
+    } else {
+        Cluster::replication("shop", "db", 3).controlled(false)
+    };
     (cluster.controller.deletes_claims, cluster.databases.hold) = (true, rows.to_owned());
     let world = World::with([cluster]);
-    played(&world.serve().await, &["backup", "create", "db", "--method", "physical", "--to", "pvc/backups/monday"], 0).await;
+    played(
+        &world.serve().await,
+        &[
+            "backup",
+            "create",
+            "db",
+            "--method",
+            "physical",
+            "--to",
+            "pvc/backups/monday",
+        ],
+        0,
+    )
+    .await;
     world.lock().cluster("db").databases.hold = "newer rows".to_owned();
     world
 }
@@ -22,15 +47,30 @@ fn is_replaced(shared: &Shared) -> bool {
     assert!(!unfinished(shared));
     let mut world = shared.lock();
     let cluster = world.cluster("db");
-    assert_eq!((cluster.replicas, cluster.controller.start, cluster.controller.deletes_claims), (3, 0, true));
+    assert_eq!(
+        (
+            cluster.replicas,
+            cluster.controller.start,
+            cluster.controller.deletes_claims
+        ),
+        (3, 0, true)
+    );
     match &cluster.engine {
         Engine::Galera(galera) => assert!((0..3).all(|ordinal| galera.serves(ordinal))),
         _ => assert!(!cluster.as_replication().takes_no_writes()),
     }
     let replaced = cluster.databases.hold != "newer rows";
     let (backups, count) = (&world.backups, if replaced { 3 } else { 0 });
-    assert_eq!((backups.replaced.len(), backups.claims.len()), (count, count), "{:?}", backups.claims.keys());
-    assert_eq!(backups.archives.values().collect::<Vec<_>>(), vec!["newer rows"; count]);
+    assert_eq!(
+        (backups.replaced.len(), backups.claims.len()),
+        (count, count),
+        "{:?}",
+        backups.claims.keys()
+    );
+    assert_eq!(
+        backups.archives.values().collect::<Vec<_>>(),
+        vec!["newer rows"; count]
+    );
     replaced
 }
 
@@ -56,18 +96,34 @@ async fn a_backup_on_which_no_server_starts_changes_nothing() {
 async fn a_restore_that_dies_after_any_change_is_aborted_or_else_resumed() {
     for is_galera in [true, false] {
         let fates = Fates::new(Of::Changes, None);
-        played(&serve(&backed_up(is_galera, "all rows").await, &fates).await, RESTORE, 0).await;
+        played(
+            &serve(&backed_up(is_galera, "all rows").await, &fates).await,
+            RESTORE,
+            0,
+        )
+        .await;
         let cut = async |number| {
             let world = backed_up(is_galera, "all rows").await;
-            run_quickly(&serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await, RESTORE).await;
+            run_quickly(
+                &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
+                RESTORE,
+            )
+            .await;
             let server = serve(&world, &Fates::default()).await;
             if unfinished(&world) && run_quickly(&server, ABORT).await.stdout.contains("MDB718") {
                 played(&server, RESUME, 0).await;
             }
             is_replaced(&world)
         };
-        let replaced: Vec<bool> = stream::iter(points(fates.count())).map(cut).buffer_unordered(AT_ONCE).collect().await;
-        assert!(replaced.contains(&true) && replaced.contains(&false), "{replaced:?}");
+        let replaced: Vec<bool> = stream::iter(points(fates.count()))
+            .map(cut)
+            .buffer_unordered(AT_ONCE)
+            .collect()
+            .await;
+        assert!(
+            replaced.contains(&true) && replaced.contains(&false),
+            "{replaced:?}"
+        );
     }
 }
 
@@ -77,24 +133,43 @@ async fn partly_replaced_data_is_not_started_by_an_abort_and_can_be_restored_aga
     let inner = world.clone();
     let dying = Server::start(move |request| {
         let is_dead = !inner.lock().backups.replaced.is_empty();
-        if is_dead { Answer::error(401, "Unauthorized") } else { inner.answer(request) }
+        if is_dead {
+            Answer::error(401, "Unauthorized")
+        } else {
+            inner.answer(request)
+        }
     });
     run_quickly(&dying.await, RESTORE).await;
     let server = serve(&world, &Fates::default()).await;
     assert!(played(&server, ABORT, 5).await.stdout.contains("MDB718"));
-    let given_up = played(&server, &[ABORT, &["--give-up"]].concat(), 0).await.stdout;
+    let given_up = played(&server, &[ABORT, &["--give-up"]].concat(), 0)
+        .await
+        .stdout;
     assert!(
-        given_up.contains("--replicas 3") && given_up.contains("-before-") && !given_up.contains("\"replicas\""),
+        given_up.contains("--replicas 3")
+            && given_up.contains("-before-")
+            && !given_up.contains("\"replicas\""),
         "{given_up}"
     );
     played(&server, &[RESTORE, &["--replicas", "3"]].concat(), 0).await;
-    assert!(!world.lock().cluster("db").as_replication().takes_no_writes());
+    assert!(
+        !world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .takes_no_writes()
+    );
 }
 
 #[tokio::test]
 async fn files_that_another_pod_mounts_are_not_replaced() {
     let world = backed_up(false, "all rows").await;
-    world.lock().cluster("db").volumes.guests.extend([("rescue".to_owned(), "data-db-1".to_owned())]);
+    world
+        .lock()
+        .cluster("db")
+        .volumes
+        .guests
+        .extend([("rescue".to_owned(), "data-db-1".to_owned())]);
     let run = played(&serve(&world, &Fates::default()).await, RESTORE, 1).await;
     assert!(run.stderr.contains("rescue"), "{}", run.stderr);
     assert!(!is_replaced(&world));

@@ -17,7 +17,12 @@ fn broken() -> Shared {
     {
         let mut world = world.lock();
         let replication = world.cluster("db").as_replication();
-        replication.server(2).channel.as_mut().unwrap().stop_applying(1062, "Duplicate entry '7' for key 'PRIMARY'");
+        replication
+            .server(2)
+            .channel
+            .as_mut()
+            .unwrap()
+            .stop_applying(1062, "Duplicate entry '7' for key 'PRIMARY'");
         replication.write(1, 5);
     }
     world
@@ -31,20 +36,43 @@ async fn a_replica_gets_a_copy_of_another_one_or_of_the_primary() {
     insta::assert_snapshot!("rebuild_replica_dry_run", dry.text(&server));
     let run = played(&server, REBUILD, 0).await;
     assert_eq!(stands(&world), with(OLD, 1), "{}", run.stderr);
-    assert!(run.stdout.starts_with("db-2 has a new copy of the data, and replicates from db-1."), "{}", run.stdout);
-    assert_eq!(world.lock().cluster("db").seeding.given[&2], 0, "a replica spares the primary");
+    assert!(
+        run.stdout
+            .starts_with("db-2 has a new copy of the data, and replicates from db-1."),
+        "{}",
+        run.stdout
+    );
+    assert_eq!(
+        world.lock().cluster("db").seeding.given[&2],
+        0,
+        "a replica spares the primary"
+    );
 
-    let world = World::with([Cluster::replication("shop", "db", 2).controlled(true).led_by(1)]);
+    let world = World::with([Cluster::replication("shop", "db", 2)
+        .controlled(true)
+        .led_by(1)]);
     world.lock().cluster("db").crash_loop(0);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["rebuild", "db-0", "-y"], 5).await;
-    assert!(one_line(&run.stdout).contains("rebuild db-0 --accept-data-loss=db-0:unread"), "{}", run.stdout);
-    played(&server, &["rebuild", "db-0", "-y", "--accept-data-loss=db-0:unread"], 0).await;
+    assert!(
+        one_line(&run.stdout).contains("rebuild db-0 --accept-data-loss=db-0:unread"),
+        "{}",
+        run.stdout
+    );
+    played(
+        &server,
+        &["rebuild", "db-0", "-y", "--accept-data-loss=db-0:unread"],
+        0,
+    )
+    .await;
     let mut world = world.lock();
     let cluster = world.cluster("db");
     assert_eq!(cluster.seeding.given[&0], 1);
     let replication = cluster.as_replication();
-    assert_eq!(replication.variables(0)["gtid_slave_pos"], replication.variables(1)["gtid_binlog_pos"]);
+    assert_eq!(
+        replication.variables(0)["gtid_slave_pos"],
+        replication.variables(1)["gtid_binlog_pos"]
+    );
 }
 
 #[tokio::test]
@@ -54,12 +82,23 @@ async fn what_only_the_replica_has_is_named_first_and_the_primary_is_none() {
     world.lock().cluster("db").as_replication().write(2, 3);
     let server = serve(&world, &Fates::default()).await;
     for (args, code, why) in [
-        (&["rebuild", "db-2", "-y"], "MDB800", "--accept-data-loss=db-2:0-102-"),
-        (&["rebuild", "db-1", "-y"], "MDB802", "kubectl mariadb switchover db"),
+        (
+            &["rebuild", "db-2", "-y"],
+            "MDB800",
+            "--accept-data-loss=db-2:0-102-",
+        ),
+        (
+            &["rebuild", "db-1", "-y"],
+            "MDB802",
+            "kubectl mariadb switchover db",
+        ),
     ] {
         let run = played(&server, args, 5).await;
         let told = one_line(&run.stdout);
-        assert!(told.contains(code) && told.contains(why) && told.contains("Nothing was changed."), "{told}");
+        assert!(
+            told.contains(code) && told.contains(why) && told.contains("Nothing was changed."),
+            "{told}"
+        );
         assert!(!unfinished(&world) && world.lock().helpers.created.is_empty());
     }
 }
@@ -67,7 +106,9 @@ async fn what_only_the_replica_has_is_named_first_and_the_primary_is_none() {
 /// The node with the volume of db-2 is gone; the others are as they were.
 fn without_node(mut cluster: Cluster) -> Shared {
     cluster.as_replication().server(2).running = false;
-    cluster.member(2).pod = Pod::Pending("0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.");
+    cluster.member(2).pod = Pod::Pending(
+        "0/2 nodes are available: 2 node(s) didn't match PersistentVolume's node affinity.",
+    );
     cluster.member(2).claim_node = Some("n3");
     let world = World::with([cluster]);
     world.lock().nodes.remove("n3");
@@ -77,25 +118,44 @@ fn without_node(mut cluster: Cluster) -> Shared {
 #[tokio::test]
 async fn a_replica_whose_volume_is_lost_gets_a_copy_in_a_new_one() {
     for ordered in [false, true] {
-        let world = without_node(Cluster::replication("shop", "db", 3).controlled(ordered).led_by(1));
+        let world = without_node(
+            Cluster::replication("shop", "db", 3)
+                .controlled(ordered)
+                .led_by(1),
+        );
         let server = serve(&world, &Fates::default()).await;
         let plain = played(&server, REBUILD, 5).await;
-        assert!(plain.stdout.contains("kubectl mariadb rebuild db-2 --new-volume"), "{}", plain.stdout);
+        assert!(
+            plain
+                .stdout
+                .contains("kubectl mariadb rebuild db-2 --new-volume"),
+            "{}",
+            plain.stdout
+        );
         let run = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 0).await;
         assert_eq!(stands(&world), with(OLD, 1), "{}", run.stderr);
         assert_eq!(world.lock().cluster("db").member(2).claims_remade, 1);
         assert!(!unfinished(&world));
         if !ordered {
-            insta::assert_snapshot!("rebuild_replica_new_volume", without_waits(&run.text(&server)));
+            insta::assert_snapshot!(
+                "rebuild_replica_new_volume",
+                without_waits(&run.text(&server))
+            );
         }
     }
     // Of the two other servers only the primary is left, which does not know the replication account.
-    let mut two = Cluster::replication("shop", "db", 3).controlled(false).led_by(1);
+    let mut two = Cluster::replication("shop", "db", 3)
+        .controlled(false)
+        .led_by(1);
     two.as_replication().stop_thread(0);
     let world = without_node(two);
     let server = serve(&world, &Fates::default()).await;
     let told = played(&server, &["rebuild", "db-2", "--new-volume", "-y"], 5).await;
-    assert!(told.stdout.contains("MDB802") && one_line(&told.stdout).contains("kubectl delete pvc"), "{}", told.stdout);
+    assert!(
+        told.stdout.contains("MDB802") && one_line(&told.stdout).contains("kubectl delete pvc"),
+        "{}",
+        told.stdout
+    );
 }
 
 /// The plugin dies while it replaces the old data, and the operation is given up.
@@ -111,7 +171,8 @@ async fn a_replacement_that_was_given_up_is_completed_by_another_rebuild() {
         let server = serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await;
         let first = run_quickly(&server, REBUILD).await;
         drop(server);
-        if !unfinished(&world) || !first.stderr.contains("[3/4]") || first.stderr.contains("[4/4]") {
+        if !unfinished(&world) || !first.stderr.contains("[3/4]") || first.stderr.contains("[4/4]")
+        {
             continue;
         }
         let server = serve(&world, &Fates::default()).await;
@@ -122,8 +183,16 @@ async fn a_replacement_that_was_given_up_is_completed_by_another_rebuild() {
             continue;
         }
         given_up += 1;
-        assert!(said.contains("kubectl mariadb rebuild db-2") && said.contains("being replaced"), "{said}");
-        let run = played(&server, &["rebuild", "db-2", "-y", "--accept-data-loss=db-2:unread"], 0).await;
+        assert!(
+            said.contains("kubectl mariadb rebuild db-2") && said.contains("being replaced"),
+            "{said}"
+        );
+        let run = played(
+            &server,
+            &["rebuild", "db-2", "-y", "--accept-data-loss=db-2:unread"],
+            0,
+        )
+        .await;
         assert_eq!(stands(&world), with(OLD, 1), "{}", run.stderr);
     }
     assert!(given_up > 0);
@@ -134,23 +203,36 @@ async fn cut(of: Of, number: usize, fate: Fate, way: &'static [&'static str]) {
     let server = serve(&world, &Fates::new(of, Some((number, fate)))).await;
     let first = run_quickly(&server, REBUILD).await;
     drop(server);
-    let mut said = format!("request {number} of {of:?} {fate:?}, then {way:?}\n{}{}", first.stdout, first.stderr);
+    let mut said = format!(
+        "request {number} of {of:?} {fate:?}, then {way:?}\n{}{}",
+        first.stdout, first.stderr
+    );
     if unfinished(&world) {
         let server = serve(&world, &Fates::default()).await;
         let run = run_quickly(&server, way).await;
         said = format!("{said}\n--- {way:?}\n{}{}", run.stdout, run.stderr);
         // Once the old data is deleted, the operation can only be resumed.
         let is_late = way == ABORT && run.stdout.contains("MDB718") && said.contains("[3/4]");
-        let run = if is_late { run_quickly(&server, RESUME).await } else { run };
+        let run = if is_late {
+            run_quickly(&server, RESUME).await
+        } else {
+            run
+        };
         assert_eq!(run.exit, 0, "{said}\n{}{}", run.stdout, run.stderr);
     }
     assert!(!unfinished(&world), "something is left: {said}");
     let now = stands(&world);
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    assert!(cluster.seeding.parked.is_empty() && cluster.seeding.copies.is_empty(), "a copy or a pod is left: {said}");
+    assert!(
+        cluster.seeding.parked.is_empty() && cluster.seeding.copies.is_empty(),
+        "a copy or a pod is left: {said}"
+    );
     let is_old = now.sources[2] == "db-1, stopped";
-    assert!(now.sources[2] == "db-1" || (is_old && way == ABORT) || first.exit != 0 && is_old, "{now:?}\n{said}");
+    assert!(
+        now.sources[2] == "db-1" || (is_old && way == ABORT) || first.exit != 0 && is_old,
+        "{now:?}\n{said}"
+    );
 }
 
 #[tokio::test]
@@ -158,8 +240,20 @@ async fn wherever_it_is_cut_it_can_be_resumed_and_aborted() {
     let fates = Fates::new(Of::Changes, None);
     let server = serve(&broken(), &fates).await;
     played(&server, REBUILD, 0).await;
-    let ways = [(Fate::Dies, RESUME), (Fate::Dies, ABORT), (Fate::Lost, RESUME), (Fate::Never, RESUME)];
-    let cuts = ways.into_iter().flat_map(|(fate, way)| points(fates.count()).into_iter().map(move |number| (number, fate, way)));
+    let ways = [
+        (Fate::Dies, RESUME),
+        (Fate::Dies, ABORT),
+        (Fate::Lost, RESUME),
+        (Fate::Never, RESUME),
+    ];
+    let cuts = ways.into_iter().flat_map(|(fate, way)| {
+        points(fates.count())
+            .into_iter()
+            .map(move |number| (number, fate, way))
+    });
     let cuts = cuts.map(|(number, fate, way)| cut(Of::Changes, number, fate, way));
-    stream::iter(cuts).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
+    stream::iter(cuts)
+        .buffer_unordered(AT_ONCE)
+        .collect::<Vec<()>>()
+        .await;
 }

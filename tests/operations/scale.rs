@@ -54,18 +54,36 @@ async fn members_come_and_go_one_by_one_and_volumes_stay() {
         let world = World::with([cluster(ordered)]);
         let server = serve(&world, &Fates::default()).await;
         let out = played(&server, TO_5, 0).await;
-        assert_eq!((standing(&world), copies(&world)), (of(5, false), vec![0, 0, 0, 1, 1]));
+        assert_eq!(
+            (standing(&world), copies(&world)),
+            (of(5, false), vec![0, 0, 0, 1, 1])
+        );
         let back = played(&server, TO_3, 0).await;
         assert_eq!(standing(&world), of(3, false));
         let refused = played(&server, TO_5, 5).await;
         let reused = played(&server, REUSE, 0).await;
-        assert_eq!((standing(&world), copies(&world)), (of(5, false), vec![0, 0, 0, 1, 1]), "they had what they needed");
+        assert_eq!(
+            (standing(&world), copies(&world)),
+            (of(5, false), vec![0, 0, 0, 1, 1]),
+            "they had what they needed"
+        );
         played(&server, TO_1, 0).await;
         assert_eq!(standing(&world), of(1, false));
-        assert_eq!(played(&server, TO_1, 0).await.stdout, "db has 1 member already: there is nothing to do\n");
+        assert_eq!(
+            played(&server, TO_1, 0).await.stdout,
+            "db has 1 member already: there is nothing to do\n"
+        );
         world.lock().cluster("db").controller.prunes = true;
-        played(&server, &["scale", "db", "--replicas", "3", "--prune-pvcs", "-y"], 0).await;
-        assert_eq!((standing(&world), copies(&world)), (of(3, false), vec![0, 1, 1, 1, 1]));
+        played(
+            &server,
+            &["scale", "db", "--replicas", "3", "--prune-pvcs", "-y"],
+            0,
+        )
+        .await;
+        assert_eq!(
+            (standing(&world), copies(&world)),
+            (of(3, false), vec![0, 1, 1, 1, 1])
+        );
         assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
         if !ordered {
             insta::assert_snapshot!("scaled_out", told(&out, &server));
@@ -95,27 +113,85 @@ async fn a_set_that_deletes_volumes_deletes_none_and_is_the_same_afterwards() {
 async fn what_is_refused_says_what_to_do() {
     let world = World::with([cluster(false)]);
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("scale_to_zero", played(&server, &["scale", "db", "--replicas", "0", "-y"], 5).await.text(&server));
-    let args = &["scale", "db", "--replicas", "5", "--current-replicas", "4", "-y"];
-    insta::assert_snapshot!("scale_current", played(&server, args, 5).await.text(&server));
-    assert_eq!(played(&server, TO_3, 0).await.stdout, "db has 3 members already: there is nothing to do\n");
-    let expected = &["scale", "db", "--replicas", "5", "--current-replicas", "3", "--dry-run"];
-    insta::assert_snapshot!("scale_dry_run", played(&server, expected, 0).await.text(&server));
-    played(&server, &["scale", "db", "--replicas", "5", "--reuse-pvcs", "--prune-pvcs"], 2).await;
+    insta::assert_snapshot!(
+        "scale_to_zero",
+        played(&server, &["scale", "db", "--replicas", "0", "-y"], 5)
+            .await
+            .text(&server)
+    );
+    let args = &[
+        "scale",
+        "db",
+        "--replicas",
+        "5",
+        "--current-replicas",
+        "4",
+        "-y",
+    ];
+    insta::assert_snapshot!(
+        "scale_current",
+        played(&server, args, 5).await.text(&server)
+    );
+    assert_eq!(
+        played(&server, TO_3, 0).await.stdout,
+        "db has 3 members already: there is nothing to do\n"
+    );
+    let expected = &[
+        "scale",
+        "db",
+        "--replicas",
+        "5",
+        "--current-replicas",
+        "3",
+        "--dry-run",
+    ];
+    insta::assert_snapshot!(
+        "scale_dry_run",
+        played(&server, expected, 0).await.text(&server)
+    );
+    played(
+        &server,
+        &[
+            "scale",
+            "db",
+            "--replicas",
+            "5",
+            "--reuse-pvcs",
+            "--prune-pvcs",
+        ],
+        2,
+    )
+    .await;
     world.lock().cluster("db").controller.labels = json!({ "argocd.argoproj.io/instance": "shop" });
     let argo = played(&server, PRUNE, 5).await;
-    assert!(argo.stdout.contains("scale db --replicas 5 --prune-pvcs --gitops-paused"), "{}", argo.stdout);
-    assert_eq!((standing(&world), remade(&world)), (of(3, false), [0, 0, 0]));
+    assert!(
+        argo.stdout
+            .contains("scale db --replicas 5 --prune-pvcs --gitops-paused"),
+        "{}",
+        argo.stdout
+    );
+    assert_eq!(
+        (standing(&world), remade(&world)),
+        (of(3, false), [0, 0, 0])
+    );
 
     let mut broken = cluster(false);
     broken.as_galera().disconnect(1);
     let broken = World::with([broken]);
     let server = serve(&broken, &Fates::default()).await;
-    insta::assert_snapshot!("scale_not_whole", told(&played(&server, TO_1, 5).await, &server));
+    insta::assert_snapshot!(
+        "scale_not_whole",
+        told(&played(&server, TO_1, 5).await, &server)
+    );
 
-    let operated = World::with([Cluster::galera("shop", "db", 3).controlled(false).operated()]);
+    let operated = World::with([Cluster::galera("shop", "db", 3)
+        .controlled(false)
+        .operated()]);
     let server = serve(&operated, &Fates::default()).await;
-    insta::assert_snapshot!("scale_operated", played(&server, TO_5, 5).await.text(&server));
+    insta::assert_snapshot!(
+        "scale_operated",
+        played(&server, TO_5, 5).await.text(&server)
+    );
     let single = World::with([Cluster::replication("shop", "db", 1)]);
     let server = single.serve().await;
     insta::assert_snapshot!("scale_single", played(&server, TO_3, 5).await.text(&server));
@@ -130,10 +206,18 @@ async fn a_replica_leaves_and_the_primary_stays() {
     {
         let mut world = world.lock();
         let cluster = world.cluster("db");
-        assert!(cluster.replicas == 2 && cluster.members[&2].pod == Pod::Absent && cluster.members[&2].has_claim);
+        assert!(
+            cluster.replicas == 2
+                && cluster.members[&2].pod == Pod::Absent
+                && cluster.members[&2].has_claim
+        );
     }
     let lies = played(&server, TO_3, 5).await;
-    assert!(lies.stdout.contains("MDB751") && lies.stdout.contains("--replicas 3 --reuse-pvcs"), "{}", lies.stdout);
+    assert!(
+        lies.stdout.contains("MDB751") && lies.stdout.contains("--replicas 3 --reuse-pvcs"),
+        "{}",
+        lies.stdout
+    );
     {
         let mut world = world.lock();
         let cluster = world.cluster("db");
@@ -143,7 +227,11 @@ async fn a_replica_leaves_and_the_primary_stays() {
         cluster.as_replication().server(0).read_only = true;
     }
     let refused = played(&server, TO_1, 5).await;
-    assert!(refused.stdout.contains("MDB754") && refused.stdout.contains("db-1 is the primary"), "{}", refused.stdout);
+    assert!(
+        refused.stdout.contains("MDB754") && refused.stdout.contains("db-1 is the primary"),
+        "{}",
+        refused.stdout
+    );
 }
 
 #[tokio::test]
@@ -153,24 +241,50 @@ async fn what_a_volume_holds_more_is_not_erased() {
     let world = World::with([foreign]);
     world.lock().cluster("db").controller.prunes = true;
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("scale_foreign", told(&played(&server, REUSE, 5).await, &server));
-    assert_eq!((standing(&world), unfinished(&world)), (of(3, false), false));
+    insta::assert_snapshot!(
+        "scale_foreign",
+        told(&played(&server, REUSE, 5).await, &server)
+    );
+    assert_eq!(
+        (standing(&world), unfinished(&world)),
+        (of(3, false), false)
+    );
     let refused = played(&server, PRUNE, 5).await;
     assert!(refused.stdout.contains("MDB752"), "{}", refused.stdout);
-    let words = refused.stdout.split_whitespace().find(|word| word.starts_with("--accept-data-loss=")).unwrap().to_owned();
+    let words = refused
+        .stdout
+        .split_whitespace()
+        .find(|word| word.starts_with("--accept-data-loss="))
+        .unwrap()
+        .to_owned();
     let run = played(&server, &[PRUNE, &[&words]].concat(), 0).await;
     assert!(run.stderr.contains("lost: db-4:"), "{}", run.stderr);
-    assert_eq!((standing(&world), copies(&world)), (of(5, false), vec![0, 0, 0, 1, 1]));
+    assert_eq!(
+        (standing(&world), copies(&world)),
+        (of(5, false), vec![0, 0, 0, 1, 1])
+    );
 
     let mut ahead = shrunk();
     let state = ahead.as_galera().grastate(4);
-    let seqno = state.lines().find(|line| line.starts_with("seqno:")).unwrap().to_owned();
-    ahead.as_galera().put_grastate(4, &state.replace(&seqno, "seqno: 4000"));
+    let seqno = state
+        .lines()
+        .find(|line| line.starts_with("seqno:"))
+        .unwrap()
+        .to_owned();
+    ahead
+        .as_galera()
+        .put_grastate(4, &state.replace(&seqno, "seqno: 4000"));
     let world = World::with([ahead]);
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("scale_ahead", told(&played(&server, PRUNE, 5).await, &server));
+    insta::assert_snapshot!(
+        "scale_ahead",
+        told(&played(&server, PRUNE, 5).await, &server)
+    );
     assert!(played(&server, REUSE, 5).await.stdout.contains("MDB753"));
-    assert_eq!((standing(&world), copies(&world)), (of(3, false), vec![0; 5]));
+    assert_eq!(
+        (standing(&world), copies(&world)),
+        (of(3, false), vec![0; 5])
+    );
 }
 
 /// A server that was killed: only position recovery finds its position.
@@ -184,8 +298,17 @@ async fn positions_that_are_not_in_the_files_are_recovered() {
     let world = World::with([killed]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, REUSE, 0).await;
-    let kinds: Vec<String> = world.lock().helpers.created.iter().map(|job| job["metadata"]["name"].to_string()).collect();
-    assert!(kinds.len() == 3 && kinds[2].contains("recover"), "{kinds:?}");
+    let kinds: Vec<String> = world
+        .lock()
+        .helpers
+        .created
+        .iter()
+        .map(|job| job["metadata"]["name"].to_string())
+        .collect();
+    assert!(
+        kinds.len() == 3 && kinds[2].contains("recover"),
+        "{kinds:?}"
+    );
     assert_eq!(standing(&world), of(5, false), "{}", run.stderr);
 }
 
@@ -203,7 +326,12 @@ async fn replicas_is_set_back_when_a_new_pod_cannot_be_scheduled() {
     assert_eq!(standing(&world).0, 4, "it could be scheduled hours later");
     let back = played(&server, ABORT, 0).await;
     assert_eq!(standing(&world), of(3, false));
-    assert!(back.stdout.starts_with("The scale of db was reverted; the volumes of db-3, db-4 are kept."), "{}", back.stdout);
+    assert!(
+        back.stdout
+            .starts_with("The scale of db was reverted; the volumes of db-3, db-4 are kept."),
+        "{}",
+        back.stdout
+    );
 
     let world = World::with([cluster(true)]);
     world.lock().cluster("db").controller.no_room = Some(3);
@@ -222,7 +350,10 @@ async fn a_new_member_that_bootstraps_a_second_cluster_is_stopped_at_once() {
     let run = played(&server, TO_5, 5).await;
     assert!(run.stdout.contains("MDB717"), "{}", run.stdout);
     assert_eq!(standing(&world).0, 4);
-    let (server, _) = (serve(&world, &Fates::default()).await, world.lock().cluster("db").controller.stray.take());
+    let (server, _) = (
+        serve(&world, &Fates::default()).await,
+        world.lock().cluster("db").controller.stray.take(),
+    );
     played(&server, ABORT, 0).await;
     assert_eq!(standing(&world), of(3, false));
 }
@@ -236,7 +367,12 @@ async fn a_number_from_outside_is_not_overwritten() {
         let answer = outside.answer(request);
         let mut world = outside.lock();
         let cluster = world.cluster("db");
-        if cluster.replicas == 4 && cluster.members.get(&3).is_some_and(|member| member.pod != Pod::Absent) {
+        if cluster.replicas == 4
+            && cluster
+                .members
+                .get(&3)
+                .is_some_and(|member| member.pod != Pod::Absent)
+        {
             cluster.scale_from_outside(6);
         }
         drop(world);
@@ -269,10 +405,34 @@ fn pruning() -> Shared {
 }
 
 const PLAYS: [Play; 4] = [
-    Play { world: || deleting(grown()), args: TO_1, before: 5, after: 1, deletes: true },
-    Play { world: || deleting(cluster(true)), args: TO_5, before: 3, after: 5, deletes: true },
-    Play { world: || World::with([shrunk()]), args: REUSE, before: 3, after: 5, deletes: false },
-    Play { world: pruning, args: PRUNE, before: 3, after: 5, deletes: false },
+    Play {
+        world: || deleting(grown()),
+        args: TO_1,
+        before: 5,
+        after: 1,
+        deletes: true,
+    },
+    Play {
+        world: || deleting(cluster(true)),
+        args: TO_5,
+        before: 3,
+        after: 5,
+        deletes: true,
+    },
+    Play {
+        world: || World::with([shrunk()]),
+        args: REUSE,
+        before: 3,
+        after: 5,
+        deletes: false,
+    },
+    Play {
+        world: pruning,
+        args: PRUNE,
+        before: 3,
+        after: 5,
+        deletes: false,
+    },
 ];
 
 impl Play {
@@ -295,20 +455,43 @@ impl Play {
         let (before, after) = (of(self.before, self.deletes), of(self.after, self.deletes));
         if !unfinished(&world) {
             let stands = standing(&world);
-            assert!(stands == before || stands == after, "{cut}: {stands:?}\n{}", first.stderr);
+            assert!(
+                stands == before || stands == after,
+                "{cut}: {stands:?}\n{}",
+                first.stderr
+            );
             return stands == before;
         }
         let run = run_quickly(&server, way).await;
         let back = way == ABORT && run.exit == 0;
         if back {
-            assert_eq!(standing(&world), before, "{cut}\n{}{}", run.stdout, run.stderr);
+            assert_eq!(
+                standing(&world),
+                before,
+                "{cut}\n{}{}",
+                run.stdout,
+                run.stderr
+            );
         } else if way == ABORT {
-            assert!(run.exit == 5 && run.stdout.contains("MDB718"), "{cut}\n{}{}", run.stdout, run.stderr);
+            assert!(
+                run.exit == 5 && run.stdout.contains("MDB718"),
+                "{cut}\n{}{}",
+                run.stdout,
+                run.stderr
+            );
             played(&server, RESUME, 0).await;
         } else {
-            assert_eq!(run.exit, 0, "{cut}\n{}{}{}", first.stderr, run.stdout, run.stderr);
+            assert_eq!(
+                run.exit, 0,
+                "{cut}\n{}{}{}",
+                first.stderr, run.stdout, run.stderr
+            );
         }
-        assert!(back || standing(&world) == after, "{cut}: {:?}", standing(&world));
+        assert!(
+            back || standing(&world) == after,
+            "{cut}: {:?}",
+            standing(&world)
+        );
         assert!(!unfinished(&world), "{cut}: something is left");
         assert_eq!(remade(&world)[0], 0, "{cut}: the lowest was touched");
         back
@@ -317,7 +500,9 @@ impl Play {
     async fn cut_everywhere(&self, fate: Fate, way: &'static [&'static str]) -> (usize, usize) {
         let changes = self.changes().await;
         assert!(changes > 4, "{:?}: {changes}", self.args);
-        let cuts = points(changes).into_iter().map(|number| self.cut(number, fate, way));
+        let cuts = points(changes)
+            .into_iter()
+            .map(|number| self.cut(number, fate, way));
         let back: Vec<bool> = stream::iter(cuts).buffer_unordered(AT_ONCE).collect().await;
         let (all, back) = (back.len(), back.into_iter().filter(|back| *back).count());
         (back, all - back)
@@ -336,7 +521,11 @@ async fn a_scale_that_dies_after_any_change_can_be_aborted_until_a_volume_is_del
     for play in PLAYS {
         let (back, forward) = play.cut_everywhere(Fate::Dies, ABORT).await;
         let deletes = play.args == PRUNE;
-        assert!(back > 0 && (forward > 0) == deletes, "{:?}: {back} aborted, {forward} not", play.args);
+        assert!(
+            back > 0 && (forward > 0) == deletes,
+            "{:?}: {back} aborted, {forward} not",
+            play.args
+        );
     }
 }
 
@@ -345,7 +534,11 @@ async fn a_scale_that_dies_after_any_change_can_be_aborted_until_a_volume_is_del
 async fn what_others_have_left_there_meanwhile_is_read_like_the_rest() {
     let cut = async |play: &Play, number: usize| {
         let world = (play.world)();
-        run_quickly(&serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await, play.args).await;
+        run_quickly(
+            &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
+            play.args,
+        )
+        .await;
         if !unfinished(&world) || world.lock().cluster("db").replicas != 3 {
             return false;
         }
@@ -361,13 +554,18 @@ async fn what_others_have_left_there_meanwhile_is_read_like_the_rest() {
             world.helpers.created.len()
         };
         let run = run_quickly(&serve(&world, &Fates::default()).await, RESUME).await;
-        let told = format!("{:?} dies at change {number}\n{}{}", play.args, run.stdout, run.stderr);
+        let told = format!(
+            "{:?} dies at change {number}\n{}{}",
+            play.args, run.stdout, run.stderr
+        );
         assert_eq!((run.exit, standing(&world)), (0, of(5, false)), "{told}");
         assert!(world.lock().helpers.created.len() > read, "{told}");
         true
     };
     for play in &PLAYS[2..] {
-        let cuts = points(play.changes().await).into_iter().map(|number| cut(play, number));
+        let cuts = points(play.changes().await)
+            .into_iter()
+            .map(|number| cut(play, number));
         let read: Vec<bool> = stream::iter(cuts).buffer_unordered(AT_ONCE).collect().await;
         let again = read.into_iter().filter(|again| *again).count();
         assert!(again > 0, "{:?}", play.args);

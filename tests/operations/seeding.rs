@@ -31,8 +31,20 @@ fn going_wrong(seeding: Seeding) -> Shared {
 fn stands(world: &Shared) -> (usize, Vec<u32>) {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    let runs = cluster.members.values().filter(|member| member.pod == (Pod::Running { ready: true })).count();
-    (runs, cluster.members.iter().filter(|(_, member)| member.has_claim).map(|(ordinal, _)| *ordinal).collect())
+    let runs = cluster
+        .members
+        .values()
+        .filter(|member| member.pod == (Pod::Running { ready: true }))
+        .count();
+    (
+        runs,
+        cluster
+            .members
+            .iter()
+            .filter(|(_, member)| member.has_claim)
+            .map(|(ordinal, _)| *ordinal)
+            .collect(),
+    )
 }
 
 /// Every server has what the primary has, and takes no writes.
@@ -42,7 +54,11 @@ fn follow(world: &Shared, replicas: u32) {
     let has = engine.variables(0)["gtid_binlog_pos"].clone();
     for ordinal in 1..replicas {
         let own = engine.variables(ordinal);
-        assert_eq!((own["gtid_slave_pos"].as_str(), own["read_only"].as_str()), (has.as_str(), "ON"), "db-{ordinal}");
+        assert_eq!(
+            (own["gtid_slave_pos"].as_str(), own["read_only"].as_str()),
+            (has.as_str(), "ON"),
+            "db-{ordinal}"
+        );
     }
 }
 
@@ -54,28 +70,53 @@ async fn each_new_replica_starts_from_a_copy() {
     assert_eq!(stands(&world), (5, vec![0, 1, 2, 3, 4]));
     follow(&world, 5);
     assert!(world.lock().helpers.alive().is_empty() && !unfinished(&world));
-    assert!(!run.stdout.contains(SECRET) && !run.stderr.contains(SECRET), "the password was printed");
-    let kept = world.lock().config_maps.kept("kubectl-mariadb.db", "history").to_string();
+    assert!(
+        !run.stdout.contains(SECRET) && !run.stderr.contains(SECRET),
+        "the password was printed"
+    );
+    let kept = world
+        .lock()
+        .config_maps
+        .kept("kubectl-mariadb.db", "history")
+        .to_string();
     assert!(!kept.contains(SECRET), "the password is in the journal");
     insta::assert_snapshot!("seeded", without_waits(&run.text(&server)));
     let dry = World::with([three()]);
     let server = serve(&dry, &Fates::default()).await;
     insta::assert_snapshot!(
         "seeded_dry_run",
-        played(&server, &["scale", "db", "--replicas", "4", "--dry-run=server"], 0).await.text(&server)
+        played(
+            &server,
+            &["scale", "db", "--replicas", "4", "--dry-run=server"],
+            0
+        )
+        .await
+        .text(&server)
     );
     assert_eq!(stands(&dry), (3, vec![0, 1, 2]));
 }
 
 #[tokio::test]
 async fn nothing_starts_where_no_copy_can_be_given() {
-    let world = going_wrong(Seeding { no_backup: true, ..Seeding::default() });
+    let world = going_wrong(Seeding {
+        no_backup: true,
+        ..Seeding::default()
+    });
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, TO_4, 1).await;
-    assert!(run.stderr.contains("no mariadb-backup"), "{}{}", run.stdout, run.stderr);
+    assert!(
+        run.stderr.contains("no mariadb-backup"),
+        "{}{}",
+        run.stdout,
+        run.stderr
+    );
     assert_eq!(stands(&world), (3, vec![0, 1, 2, 3]));
     played(&server, ABORT, 0).await;
-    assert_eq!((stands(&world), unfinished(&world)), ((3, vec![0, 1, 2]), false), "the unused volume is left");
+    assert_eq!(
+        (stands(&world), unfinished(&world)),
+        ((3, vec![0, 1, 2]), false),
+        "the unused volume is left"
+    );
 
     let mut late = three();
     for ordinal in [1, 2] {
@@ -84,26 +125,49 @@ async fn nothing_starts_where_no_copy_can_be_given() {
     let world = World::with([late]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, TO_4, 5).await;
-    assert!(run.stdout.contains("MDB750") && run.stdout.contains("replication from db-0 does not run"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("MDB750") && run.stdout.contains("replication from db-0 does not run"),
+        "{}",
+        run.stdout
+    );
 }
 
 #[tokio::test]
 async fn a_new_replica_that_cannot_replicate_is_reported_and_removed() {
     let wrong = [
-        (Seeding { twins: true, ..Seeding::default() }, "db-3 has the same server_id as db-2"),
-        (Seeding { error: Some((1062, "Duplicate entry")), ..Seeding::default() }, "1062 Duplicate entry"),
+        (
+            Seeding {
+                twins: true,
+                ..Seeding::default()
+            },
+            "db-3 has the same server_id as db-2",
+        ),
+        (
+            Seeding {
+                error: Some((1062, "Duplicate entry")),
+                ..Seeding::default()
+            },
+            "1062 Duplicate entry",
+        ),
     ];
     for (seeding, says) in wrong {
         let world = going_wrong(seeding);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, TO_5, 5).await;
         let told = run.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(told.contains("MDB749") && told.contains(says), "{}", run.stdout);
+        assert!(
+            told.contains("MDB749") && told.contains(says),
+            "{}",
+            run.stdout
+        );
         assert_eq!(stands(&world).0, 4, "the next one was not begun");
         played(&server, ABORT, 0).await;
         assert_eq!(stands(&world), (3, vec![0, 1, 2, 3]), "{says}");
     }
-    let world = going_wrong(Seeding { open: true, ..Seeding::default() });
+    let world = going_wrong(Seeding {
+        open: true,
+        ..Seeding::default()
+    });
     let server = serve(&world, &Fates::default()).await;
     played(&server, TO_4, 0).await;
     follow(&world, 4);
@@ -120,11 +184,19 @@ async fn cut(number: usize, fate: Fate, way: &'static [&'static str]) -> bool {
     let server = serve(&world, &Fates::default()).await;
     if !unfinished(&world) {
         let stands = stands(&world).0;
-        assert!(stands == 3 || stands == 4, "{cut}: {stands}\n{}", first.stderr);
+        assert!(
+            stands == 3 || stands == 4,
+            "{cut}: {stands}\n{}",
+            first.stderr
+        );
         return stands == 3;
     }
     let run = run_quickly(&server, way).await;
-    assert_eq!(run.exit, 0, "{cut}\n{}{}{}", first.stderr, run.stdout, run.stderr);
+    assert_eq!(
+        run.exit, 0,
+        "{cut}\n{}{}{}",
+        first.stderr, run.stdout, run.stderr
+    );
     let back = way == ABORT;
     assert_eq!(stands(&world).0, if back { 3 } else { 4 }, "{cut}");
     assert!(!unfinished(&world), "{cut}: something is left");
@@ -141,8 +213,18 @@ async fn after_any_death_it_can_be_resumed_or_aborted() {
     played(&server, TO_4, 0).await;
     let changes = fates.count();
     assert!(changes > 8, "{changes}");
-    for (fate, way) in [(Fate::Dies, RESUME), (Fate::Dies, ABORT), (Fate::Lost, RESUME), (Fate::Never, RESUME)] {
-        let cuts = points(changes).into_iter().map(|number| cut(number, fate, way));
-        stream::iter(cuts).buffer_unordered(AT_ONCE).collect::<Vec<bool>>().await;
+    for (fate, way) in [
+        (Fate::Dies, RESUME),
+        (Fate::Dies, ABORT),
+        (Fate::Lost, RESUME),
+        (Fate::Never, RESUME),
+    ] {
+        let cuts = points(changes)
+            .into_iter()
+            .map(|number| cut(number, fate, way));
+        stream::iter(cuts)
+            .buffer_unordered(AT_ONCE)
+            .collect::<Vec<bool>>()
+            .await;
     }
 }

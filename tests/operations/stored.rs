@@ -33,8 +33,20 @@ macro_rules! left {
 const ALL: [Left; 7] = [
     left!(&["rebuild", "db-2", "-y"], "rebuild", 3, 3, None),
     left!(&["restart", "db", "-y"], "restart", 3, 3, Some(3)),
-    left!(&["scale", "db", "--replicas", "3", "-y"], "scale-in", 4, 3, Some(4)),
-    left!(&["scale", "db", "--replicas", "4", "-y"], "scale-out", 3, 4, Some(3)),
+    left!(
+        &["scale", "db", "--replicas", "3", "-y"],
+        "scale-in",
+        4,
+        3,
+        Some(4)
+    ),
+    left!(
+        &["scale", "db", "--replicas", "4", "-y"],
+        "scale-out",
+        3,
+        4,
+        Some(3)
+    ),
     left!(START, "start", 3, 3, None),
     left!(STOP, "stop", 3, 0, Some(3)),
     left!(UPGRADE, "upgrade", 3, 3, Some(3)),
@@ -60,8 +72,14 @@ impl Left {
         let steps = self.current()["begun"].as_array().unwrap().len();
         let seen = world.clone();
         let dies = Server::start(move |request| {
-            let begun = seen.lock().config_maps.kept(JOURNAL, "current")["begun"].as_array().map(Vec::len);
-            if begun == Some(steps) { Answer::error(401, "Unauthorized") } else { seen.answer(request) }
+            let begun = seen.lock().config_maps.kept(JOURNAL, "current")["begun"]
+                .as_array()
+                .map(Vec::len);
+            if begun == Some(steps) {
+                Answer::error(401, "Unauthorized")
+            } else {
+                seen.answer(request)
+            }
         });
         run_quickly(&dies.await, self.args).await;
         let own = world.lock().config_maps.kept(JOURNAL, "current");
@@ -76,7 +94,13 @@ impl Left {
         let mut text = self.current().to_string();
         let mut world = world.lock();
         let cluster = world.cluster("db");
-        let history = cluster.as_galera().position(0).split(':').next().unwrap().to_owned();
+        let history = cluster
+            .as_galera()
+            .position(0)
+            .split(':')
+            .next()
+            .unwrap()
+            .to_owned();
         let uids = [
             ("67792307-a3a3-4ea3-ac84-95c481a6e279", 0),
             ("21049f29-8a97-4c48-af53-43a6814915eb", 1),
@@ -84,12 +108,23 @@ impl Left {
             ("1499e62a-0dea-4b69-ae25-c92c289ab108", 2),
         ];
         for (uid, ordinal) in uids {
-            let pod = cluster.pods().into_iter().find(|pod| pod["metadata"]["name"] == format!("db-{ordinal}"));
-            text = text.replace(uid, pod.as_ref().and_then(|pod| pod["metadata"]["uid"].as_str()).unwrap_or("gone"));
+            let pod = cluster
+                .pods()
+                .into_iter()
+                .find(|pod| pod["metadata"]["name"] == format!("db-{ordinal}"));
+            text = text.replace(
+                uid,
+                pod.as_ref()
+                    .and_then(|pod| pod["metadata"]["uid"].as_str())
+                    .unwrap_or("gone"),
+            );
         }
         for (theirs, here) in [
             ("988d86fb-fa93-11f1-a57e-922988f400a9", history.as_str()),
-            ("sha256:761e7deeaa54a8ddb999cb2325cc0aa2e8f38889d5102fabea0d546249b462fb", "sha256:1"),
+            (
+                "sha256:761e7deeaa54a8ddb999cb2325cc0aa2e8f38889d5102fabea0d546249b462fb",
+                "sha256:1",
+            ),
             ("bed.local/", ""),
         ] {
             text = text.replace(theirs, here);
@@ -105,7 +140,14 @@ impl Left {
 /// Members that are Primary together.
 fn members(world: &Shared) -> u32 {
     let (replicas, _, _, primaries) = standing(world);
-    assert_eq!(primaries, if replicas == 0 { vec![] } else { vec![(0..replicas).collect::<Vec<_>>()] });
+    assert_eq!(
+        primaries,
+        if replicas == 0 {
+            vec![]
+        } else {
+            vec![(0..replicas).collect::<Vec<_>>()]
+        }
+    );
     replicas
 }
 
@@ -116,14 +158,30 @@ async fn what_an_earlier_release_left_is_shown_and_resumed() {
         let server = serve(&world, &Fates::default()).await;
         let shown = played(&server, &["operation", "show", "db"], 0).await;
         let goal = left.current()["goal"].as_str().unwrap().to_owned();
-        assert!(shown.stdout.contains("unfinished") && shown.stdout.contains(&goal), "{}", shown.stdout);
-        let times: Vec<&str> = shown.stdout.split_whitespace().filter(|word| word.starts_with("2026-")).collect();
         assert!(
-            !times.is_empty() && times.iter().all(|time| time.trim_end_matches(';').len() == "2026-12-18T04:10:43Z".len()),
+            shown.stdout.contains("unfinished") && shown.stdout.contains(&goal),
+            "{}",
+            shown.stdout
+        );
+        let times: Vec<&str> = shown
+            .stdout
+            .split_whitespace()
+            .filter(|word| word.starts_with("2026-"))
+            .collect();
+        assert!(
+            !times.is_empty()
+                && times
+                    .iter()
+                    .all(|time| time.trim_end_matches(';').len() == "2026-12-18T04:10:43Z".len()),
             "{times:?}"
         );
         played(&server, RESUME, 0).await;
-        assert_eq!((members(&world), unfinished(&world)), (left.leads_to, false), "{:?}", left.args);
+        assert_eq!(
+            (members(&world), unfinished(&world)),
+            (left.leads_to, false),
+            "{:?}",
+            left.args
+        );
     }
 }
 
@@ -137,6 +195,11 @@ async fn what_an_earlier_release_left_is_aborted() {
             continue;
         };
         played(&server, ABORT, 0).await;
-        assert_eq!((members(&world), unfinished(&world)), (members_before, false), "{:?}", left.args);
+        assert_eq!(
+            (members(&world), unfinished(&world)),
+            (members_before, false),
+            "{:?}",
+            left.args
+        );
     }
 }

@@ -28,27 +28,88 @@ async fn the_closest_replica_becomes_the_primary_and_clients_follow() {
         "{told}"
     );
     insta::assert_snapshot!("switchover", without_waits(&run.stderr));
-    let back = played(&server, &["switchover", "--to", "db-2", "--expected-primary", "db-0", "-y"], 0).await;
+    let back = played(
+        &server,
+        &[
+            "switchover",
+            "--to",
+            "db-2",
+            "--expected-primary",
+            "db-0",
+            "-y",
+        ],
+        0,
+    )
+    .await;
     assert_eq!(stands(&world), with(OLD, 2), "{}", back.stderr);
     let again = played(&server, &["switchover", "--to", "db-2", "-y"], 0).await;
-    assert!(again.stdout.starts_with("db-2 is the primary of db already"), "{}", again.stdout);
+    assert!(
+        again
+            .stdout
+            .starts_with("db-2 is the primary of db already"),
+        "{}",
+        again.stdout
+    );
     assert!(!unfinished(&world));
     // Clients that keep their connection to the old primary could not write any more.
     let statements = world.lock().statements.clone();
-    assert!(statements.iter().any(|(pod, text)| pod == "db-1" && text.contains("KILL client.ID")), "{statements:?}");
+    assert!(
+        statements
+            .iter()
+            .any(|(pod, text)| pod == "db-1" && text.contains("KILL client.ID")),
+        "{statements:?}"
+    );
 }
 
 #[tokio::test]
 async fn what_cannot_be_done_is_refused_before_anything_changes() {
-    type Wrong = (fn(&mut Cluster), &'static [&'static str], &'static str, &'static str);
+    type Wrong = (
+        fn(&mut Cluster),
+        &'static [&'static str],
+        &'static str,
+        &'static str,
+    );
     let wrong: [Wrong; 6] = [
-        (|_| {}, &["--expected-primary", "db-0"], "MDB792", "the primary of db is db-1, not db-0"),
-        (|_| {}, &["--to", "db-7"], "MDB794", "its pods: db-0, db-1, db-2"),
-        (|cluster| cluster.clients = None, &[], "MDB795", "--routing external"),
-        (|cluster| cluster.member(1).starts_read_only = Some(false), &[], "MDB742", "after its next restart"),
-        (|cluster| cluster.as_replication().stop_thread(2), &[], "MDB793", "db-2"),
         (
-            |cluster| cluster.as_replication().server(2).channel.as_mut().unwrap().lag_seconds = Some(40),
+            |_| {},
+            &["--expected-primary", "db-0"],
+            "MDB792",
+            "the primary of db is db-1, not db-0",
+        ),
+        (
+            |_| {},
+            &["--to", "db-7"],
+            "MDB794",
+            "its pods: db-0, db-1, db-2",
+        ),
+        (
+            |cluster| cluster.clients = None,
+            &[],
+            "MDB795",
+            "--routing external",
+        ),
+        (
+            |cluster| cluster.member(1).starts_read_only = Some(false),
+            &[],
+            "MDB742",
+            "after its next restart",
+        ),
+        (
+            |cluster| cluster.as_replication().stop_thread(2),
+            &[],
+            "MDB793",
+            "db-2",
+        ),
+        (
+            |cluster| {
+                cluster
+                    .as_replication()
+                    .server(2)
+                    .channel
+                    .as_mut()
+                    .unwrap()
+                    .lag_seconds = Some(40)
+            },
             &[],
             "MDB793",
             "db-2 is 40 s behind",
@@ -62,8 +123,16 @@ async fn what_cannot_be_done_is_refused_before_anything_changes() {
         let server = serve(&world, &fates).await;
         let run = played(&server, &[SWITCHOVER, flags].concat(), 5).await;
         let told = one_line(&run.stdout);
-        assert!(told.contains(code) && told.contains(why) && told.contains("Nothing was changed."), "{}", run.stdout);
-        assert_eq!((stands(&world), fates.count(), world.lock().orders), (before, 0, 0), "{why}");
+        assert!(
+            told.contains(code) && told.contains(why) && told.contains("Nothing was changed."),
+            "{}",
+            run.stdout
+        );
+        assert_eq!(
+            (stands(&world), fates.count(), world.lock().orders),
+            (before, 0, 0),
+            "{why}"
+        );
         assert!(!unfinished(&world));
     }
 }
@@ -73,10 +142,19 @@ async fn clients_that_need_no_service_are_left_to_the_user() {
     let world = second_leads(true);
     world.lock().cluster("db").clients = None;
     let server = serve(&world, &Fates::default()).await;
-    let run = played(&server, &[SWITCHOVER, &["--routing", "external"]].concat(), 0).await;
+    let run = played(
+        &server,
+        &[SWITCHOVER, &["--routing", "external"]].concat(),
+        0,
+    )
+    .await;
     let now = stands(&world);
     assert_eq!((now.open, now.clients), (vec![0], None));
-    assert!(one_line(&run.stderr).contains("point your clients from db-1 to db-0 yourself"), "{}", run.stderr);
+    assert!(
+        one_line(&run.stderr).contains("point your clients from db-1 to db-0 yourself"),
+        "{}",
+        run.stderr
+    );
 }
 
 /// The scripts of many sets have replicas follow the Service of the writers, or an address.
@@ -84,13 +162,35 @@ async fn clients_that_need_no_service_are_left_to_the_user() {
 async fn replicas_that_follow_a_service_or_an_address_follow_the_new_primary() {
     let world = second_leads(true);
     for (ordinal, host) in [(0, "10.0.0.11"), (2, "db-sql.shop.svc")] {
-        world.lock().cluster("db").as_replication().server(ordinal).channel.as_mut().unwrap().host = Some(host.to_owned());
+        world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .server(ordinal)
+            .channel
+            .as_mut()
+            .unwrap()
+            .host = Some(host.to_owned());
     }
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, SWITCHOVER, 0).await;
     assert_eq!(stands(&world), with(OLD, 0), "{}", run.stderr);
-    let host = |ordinal: u32| world.lock().cluster("db").as_replication().server(ordinal).channel.as_ref().unwrap().host.clone();
-    assert_eq!((host(1), host(2)), (Some("db-0.db".to_owned()), Some("db-0.db".to_owned())));
+    let host = |ordinal: u32| {
+        world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .server(ordinal)
+            .channel
+            .as_ref()
+            .unwrap()
+            .host
+            .clone()
+    };
+    assert_eq!(
+        (host(1), host(2)),
+        (Some("db-0.db".to_owned()), Some("db-0.db".to_owned()))
+    );
 }
 
 /// The node of the primary is to be drained while a replica is down already.
@@ -101,9 +201,17 @@ async fn a_replica_that_does_not_run_is_left_out_and_attached_later() {
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, SWITCHOVER, 0).await;
     let attach = "db-2 does not respond, and will replicate from db-1 when it is back: `kubectl mariadb switchover db --to db-0` then changes that";
-    assert!(one_line(&run.stderr).contains(attach) && one_line(&run.stdout).contains(attach), "{}{}", run.stdout, run.stderr);
+    assert!(
+        one_line(&run.stderr).contains(attach) && one_line(&run.stdout).contains(attach),
+        "{}{}",
+        run.stdout,
+        run.stderr
+    );
     let now = stands(&world);
-    assert_eq!((now.open, now.clients, now.sources[1].as_str()), (vec![0], Some(0), "db-0"));
+    assert_eq!(
+        (now.open, now.clients, now.sources[1].as_str()),
+        (vec![0], Some(0), "db-0")
+    );
     {
         let mut world = world.lock();
         world.cluster("db").member(2).pod = Pod::Running { ready: true };
@@ -126,7 +234,12 @@ async fn a_replica_that_stops_applying_is_not_promoted() {
         let run = run_quickly(&server, &[SWITCHOVER, &["--timeout", "4s"]].concat()).await;
         assert_eq!(run.exit, 6, "{}{}", run.stdout, run.stderr);
         let now = stands(&world);
-        assert_eq!((now.open, now.clients), (vec![1], Some(1)), "{}", run.stderr);
+        assert_eq!(
+            (now.open, now.clients),
+            (vec![1], Some(1)),
+            "{}",
+            run.stderr
+        );
         world.lock().cluster("db").as_replication().start_thread(0);
         played(&server, way, 0).await;
         assert_eq!(stands(&world), with(OLD, if way == RESUME { 0 } else { 1 }));
@@ -140,29 +253,73 @@ async fn the_service_for_writers_of_galera_selects_another_member() {
     let world = World::with([cluster(true).led_to(1)]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["switchover", "db", "--to", "db-2", "-y"], 0).await;
-    assert_eq!(world.lock().cluster("db").clients, Some(2), "{}", run.stderr);
-    assert!(run.stdout.starts_with("New client connections for writes go to db-2 instead of db-1."), "{}", run.stdout);
+    assert_eq!(
+        world.lock().cluster("db").clients,
+        Some(2),
+        "{}",
+        run.stderr
+    );
+    assert!(
+        run.stdout
+            .starts_with("New client connections for writes go to db-2 instead of db-1."),
+        "{}",
+        run.stdout
+    );
     let closes = |world: &Shared| {
-        let closed = world.lock().statements.iter().find(|(_, text)| text.contains("KILL client.ID")).cloned();
+        let closed = world
+            .lock()
+            .statements
+            .iter()
+            .find(|(_, text)| text.contains("KILL client.ID"))
+            .cloned();
         closed.map(|(pod, text)| (pod, text.contains("COMMAND = 'Sleep'")))
     };
-    assert_eq!(closes(&world), None, "clients may stay: every member is writable");
-    let run = played(&server, &["switchover", "db", "--to", "db-0", "--drain", "5s", "-y"], 0).await;
-    assert_eq!(closes(&world), Some(("db-2".to_owned(), true)), "{}", run.stderr);
-    assert!(one_line(&run.stdout).contains("The client connections to db-2 were closed."), "{}", run.stdout);
+    assert_eq!(
+        closes(&world),
+        None,
+        "clients may stay: every member is writable"
+    );
+    let run = played(
+        &server,
+        &["switchover", "db", "--to", "db-0", "--drain", "5s", "-y"],
+        0,
+    )
+    .await;
+    assert_eq!(
+        closes(&world),
+        Some(("db-2".to_owned(), true)),
+        "{}",
+        run.stderr
+    );
+    assert!(
+        one_line(&run.stdout).contains("The client connections to db-2 were closed."),
+        "{}",
+        run.stdout
+    );
     let none = World::with([cluster(true)]);
     let server = serve(&none, &Fates::default()).await;
     let run = played(&server, SWITCHOVER, 5).await;
-    assert!(one_line(&run.stdout).contains("every member is writable"), "{}", run.stdout);
+    assert!(
+        one_line(&run.stdout).contains("every member is writable"),
+        "{}",
+        run.stdout
+    );
 }
 
 /// mariadb-operator moves the primary. Clients wait neither for an acknowledgement that no replica can give, nor for the pass in which it
 /// points its Service to the new primary.
 #[tokio::test]
 async fn clients_of_an_operator_wait_briefly() {
-    let world = World::with([Cluster::replication("shop", "db", 3).controlled(false).seeding()]);
+    let world = World::with([Cluster::replication("shop", "db", 3)
+        .controlled(false)
+        .seeding()]);
     for ordinal in 0..3 {
-        world.lock().cluster("db").as_replication().server(ordinal).semi_sync_timeout_ms = Some(10_000);
+        world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .server(ordinal)
+            .semi_sync_timeout_ms = Some(10_000);
     }
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["switchover", "db", "--to", "db-2", "-y"], 0).await;
@@ -170,7 +327,11 @@ async fn clients_of_an_operator_wait_briefly() {
     let mut world = world.lock();
     let replication = world.cluster("db").as_replication();
     assert_eq!(replication.waited_ms, Some(50));
-    assert_eq!(replication.server(2).semi_sync_timeout_ms, Some(10_000), "restored");
+    assert_eq!(
+        replication.server(2).semi_sync_timeout_ms,
+        Some(10_000),
+        "restored"
+    );
 }
 
 /// Resumes or aborts what a first run left.
@@ -186,7 +347,10 @@ async fn ended(world: &Shared, first: &Run, way: &[&str], cut: &str) {
     let now = stands(world);
     // Aborted before the promotion, or too late; or nothing was begun, or the end of the journal was not written.
     let either = way == ABORT || !begun;
-    assert!(now == with(OLD, 0) || (either && now == with(OLD, 1)), "{now:#?}\n{said}");
+    assert!(
+        now == with(OLD, 0) || (either && now == with(OLD, 1)),
+        "{now:#?}\n{said}"
+    );
     assert!(!unfinished(world), "something is left: {said}");
 }
 
@@ -195,7 +359,13 @@ async fn cut(of: Of, number: usize, fate: Fate, way: &'static [&'static str]) {
     let server = serve(&world, &Fates::new(of, Some((number, fate)))).await;
     let first = run_quickly(&server, SWITCHOVER).await;
     drop(server);
-    ended(&world, &first, way, &format!("request {number} of {of:?} {fate:?}, then {way:?}")).await;
+    ended(
+        &world,
+        &first,
+        way,
+        &format!("request {number} of {of:?} {fate:?}, then {way:?}"),
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -204,11 +374,22 @@ async fn wherever_it_is_cut_it_can_be_resumed_and_aborted() {
         let fates = Fates::new(of, None);
         let server = serve(&second_leads(false), &fates).await;
         played(&server, SWITCHOVER, 0).await;
-        let ways = [(Fate::Dies, RESUME), (Fate::Dies, ABORT), (Fate::Lost, RESUME), (Fate::Never, RESUME)];
-        let cuts =
-            ways.into_iter().flat_map(|(fate, way)| points(fates.count()).into_iter().map(move |number| (number, fate, way)));
+        let ways = [
+            (Fate::Dies, RESUME),
+            (Fate::Dies, ABORT),
+            (Fate::Lost, RESUME),
+            (Fate::Never, RESUME),
+        ];
+        let cuts = ways.into_iter().flat_map(|(fate, way)| {
+            points(fates.count())
+                .into_iter()
+                .map(move |number| (number, fate, way))
+        });
         let cuts = cuts.map(|(number, fate, way)| cut(of, number, fate, way));
-        stream::iter(cuts).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
+        stream::iter(cuts)
+            .buffer_unordered(AT_ONCE)
+            .collect::<Vec<()>>()
+            .await;
     }
 }
 
@@ -228,7 +409,13 @@ async fn cut_after(number: usize, dies: bool, way: &'static [&'static str]) {
     .await;
     let first = run_quickly(&server, SWITCHOVER).await;
     drop(server);
-    ended(&world, &first, way, &format!("statement {number}, dies {dies}, then {way:?}")).await;
+    ended(
+        &world,
+        &first,
+        way,
+        &format!("statement {number}, dies {dies}, then {way:?}"),
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -240,14 +427,21 @@ async fn it_may_be_cut_after_any_statement() {
     // Read-only; the old primary and the other replica follow; promoted.
     assert_eq!(all, 1 + 3 + 3 + 3, "{:?}", world.lock().statements);
     for (dies, way) in [(true, RESUME), (true, ABORT), (false, RESUME)] {
-        stream::iter((1..=all).map(|number| cut_after(number, dies, way))).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
+        stream::iter((1..=all).map(|number| cut_after(number, dies, way)))
+            .buffer_unordered(AT_ONCE)
+            .collect::<Vec<()>>()
+            .await;
     }
 }
 
 #[tokio::test]
 async fn without_the_privilege_it_is_unknown_whether_a_backup_runs() {
     let world = second_leads(true);
-    world.lock().reply("BACKUP STAGE START", Reply::error(1227, "Access denied"));
-    let plan = played(&world.serve().await, &["switchover", "db", "--dry-run"], 0).await.stdout;
+    world
+        .lock()
+        .reply("BACKUP STAGE START", Reply::error(1227, "Access denied"));
+    let plan = played(&world.serve().await, &["switchover", "db", "--dry-run"], 0)
+        .await
+        .stdout;
     assert!(plan.contains("unknown: 1227"), "{plan}");
 }

@@ -7,7 +7,13 @@ use crate::support::cuts::{AT_ONCE, points};
 
 const RECOVER: &[&str] = &["galera", "recover", "db", "-y"];
 const BOOTSTRAP: &[&str] = &["galera", "bootstrap", "db-0", "-y"];
-const ACCEPTED: &[&str] = &["galera", "bootstrap", "db-0", "-y", "--accept-data-loss=db-2:unread:pv-data-db-2"];
+const ACCEPTED: &[&str] = &[
+    "galera",
+    "bootstrap",
+    "db-0",
+    "-y",
+    "--accept-data-loss=db-2:unread:pv-data-db-2",
+];
 
 /// All were killed at one moment; the volume of db-2, which has rows that no other has, cannot be read.
 fn outage(ordered: bool) -> Shared {
@@ -23,8 +29,15 @@ fn outage(ordered: bool) -> Shared {
 
 fn whole(world: &Shared, told: &str) {
     assert_eq!(standing(world), runs(false), "{told}");
-    assert!(!unfinished(world) && world.lock().cluster("db").bootstrap_node().is_none(), "something is left: {told}");
-    assert_eq!(world.lock().cluster("db").as_galera().copies(2), 1, "db-2 continues with rows that no other member has: {told}");
+    assert!(
+        !unfinished(world) && world.lock().cluster("db").bootstrap_node().is_none(),
+        "something is left: {told}"
+    );
+    assert_eq!(
+        world.lock().cluster("db").as_galera().copies(2),
+        1,
+        "db-2 continues with rows that no other member has: {told}"
+    );
 }
 
 #[tokio::test]
@@ -37,17 +50,35 @@ async fn it_prevents_an_election_and_is_given_up_only_by_its_own_words() {
     let refused = played(&server, BOOTSTRAP, 5).await;
     insta::assert_snapshot!("bootstrap_unread", without_waits(&refused.text(&server)));
     assert!(
-        !world.lock().helpers.created.iter().any(|job| job["metadata"]["labels"]["kubectl-mariadb/helper"] == "recover"),
+        !world
+            .lock()
+            .helpers
+            .created
+            .iter()
+            .any(|job| job["metadata"]["labels"]["kubectl-mariadb/helper"] == "recover"),
         "A4"
     );
     played(&server, ABORT, 0).await;
-    for words in ["db-2:unread:pv-other", "db-1:unread:pv-data-db-1", "db-2:unknown"] {
+    for words in [
+        "db-2:unread:pv-other",
+        "db-1:unread:pv-data-db-1",
+        "db-2:unknown",
+    ] {
         let words = format!("--accept-data-loss={words}");
         let refused = played(&server, &[BOOTSTRAP, &[words.as_str()]].concat(), 5).await;
-        assert!(refused.stdout.contains("MDB732"), "{words} accept nothing: {}", refused.stdout);
+        assert!(
+            refused.stdout.contains("MDB732"),
+            "{words} accept nothing: {}",
+            refused.stdout
+        );
         played(&server, ABORT, 0).await;
     }
-    let itself = played(&server, &["galera", "bootstrap", "db-2", "-y", ACCEPTED[4]], 5).await;
+    let itself = played(
+        &server,
+        &["galera", "bootstrap", "db-2", "-y", ACCEPTED[4]],
+        5,
+    )
+    .await;
     assert!(itself.stdout.contains("MDB731"), "{}", itself.stdout);
     played(&server, ABORT, 0).await;
     let run = played(&server, ACCEPTED, 0).await;
@@ -57,16 +88,32 @@ async fn it_prevents_an_election_and_is_given_up_only_by_its_own_words() {
 
 /// The others run by then, and the output names the missing member. Its volume comes back, or a new one in its place.
 #[tokio::test]
-async fn a_member_that_cannot_be_marked_is_not_started_and_joins_when_its_volume_or_a_new_one_is_there() {
+async fn a_member_that_cannot_be_marked_is_not_started_and_joins_when_its_volume_or_a_new_one_is_there()
+ {
     for (ordered, comes_back) in [(false, true), (true, true), (false, false), (true, false)] {
         let world = outage(ordered);
         world.lock().helpers.unwritable.insert(2);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, ACCEPTED, 1).await;
-        let message = run.text(&server).split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(message.contains("the step \"mark the data of db-2"), "{message}");
-        assert!(message.contains("\" failed: grastate.dat of db-2"), "{message}");
-        assert_eq!(standing(&world), (1, 1, false, vec![vec![0, 1]]), "{}", run.stderr);
+        let message = run
+            .text(&server)
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
+        assert!(
+            message.contains("the step \"mark the data of db-2"),
+            "{message}"
+        );
+        assert!(
+            message.contains("\" failed: grastate.dat of db-2"),
+            "{message}"
+        );
+        assert_eq!(
+            standing(&world),
+            (1, 1, false, vec![vec![0, 1]]),
+            "{}",
+            run.stderr
+        );
         let resumed = played(&server, RESUME, 1).await;
         assert_eq!(standing(&world).3, [[0, 1]], "{}", resumed.stderr);
         let refused = played(&server, ABORT, 5).await;
@@ -79,7 +126,13 @@ async fn a_member_that_cannot_be_marked_is_not_started_and_joins_when_its_volume
             locked.cluster("db").member(2).has_claim = false;
         }
         let resumed = played(&server, RESUME, 0).await;
-        whole(&world, &format!("ordered {ordered}, comes back {comes_back}\n{}", resumed.stderr));
+        whole(
+            &world,
+            &format!(
+                "ordered {ordered}, comes back {comes_back}\n{}",
+                resumed.stderr
+            ),
+        );
     }
 }
 
@@ -91,7 +144,11 @@ async fn what_can_be_read_again_is_not_given_up() {
     played(&server, RECOVER, 5).await;
     world.lock().helpers.unreadable.clear();
     let run = played(&server, RESUME, 0).await;
-    assert!(run.stderr.contains("use db-2 as the bootstrap node"), "its rows are the newest: {}", run.stderr);
+    assert!(
+        run.stderr.contains("use db-2 as the bootstrap node"),
+        "its rows are the newest: {}",
+        run.stderr
+    );
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
 
@@ -110,7 +167,12 @@ async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
         let server = serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await;
         let died = run_quickly(&server, ACCEPTED).await;
         let server = serve(&world, &Fates::default()).await;
-        let told = |run: &Run| format!("dies at change {number}\n{}{}\n{}{}", died.stdout, died.stderr, run.stdout, run.stderr);
+        let told = |run: &Run| {
+            format!(
+                "dies at change {number}\n{}{}\n{}{}",
+                died.stdout, died.stderr, run.stdout, run.stderr
+            )
+        };
         if !unfinished(&world) {
             let run = run_quickly(&server, ACCEPTED).await;
             assert_eq!(standing(&world), runs(false), "{}", told(&run));
@@ -119,11 +181,20 @@ async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
         let run = run_quickly(&server, way).await;
         if way == ABORT && run.exit == 0 {
             let (replicas, start, ..) = standing(&world);
-            assert_eq!((replicas, start, unfinished(&world)), (3, 0, false), "{}", told(&run));
+            assert_eq!(
+                (replicas, start, unfinished(&world)),
+                (3, 0, false),
+                "{}",
+                told(&run)
+            );
             return true;
         }
         let run = if way == ABORT {
-            assert!(run.exit == 5 && run.stdout.contains("MDB718"), "{}", told(&run));
+            assert!(
+                run.exit == 5 && run.stdout.contains("MDB718"),
+                "{}",
+                told(&run)
+            );
             run_quickly(&server, RESUME).await
         } else {
             run
@@ -132,8 +203,14 @@ async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
         whole(&world, &told(&run));
         false
     };
-    let ways = points(all).into_iter().flat_map(|number| [(number, RESUME), (number, ABORT)]);
-    let back: Vec<bool> = stream::iter(ways).map(cut).buffer_unordered(AT_ONCE).collect().await;
+    let ways = points(all)
+        .into_iter()
+        .flat_map(|number| [(number, RESUME), (number, ABORT)]);
+    let back: Vec<bool> = stream::iter(ways)
+        .map(cut)
+        .buffer_unordered(AT_ONCE)
+        .collect()
+        .await;
     assert!(back.contains(&true), "{back:?}");
 }
 

@@ -38,7 +38,10 @@ pub(super) const OLD: &str = "mariadb:11.8";
 
 /// As [`super::serve`], for clusters of any kind.
 async fn serve(world: &Shared, fates: &Fates) -> Server {
-    let galera = matches!(world.lock().cluster("db").engine, crate::support::world::Engine::Galera(_));
+    let galera = matches!(
+        world.lock().cluster("db").engine,
+        crate::support::world::Engine::Galera(_)
+    );
     if galera {
         return super::serve(world, fates).await;
     }
@@ -47,7 +50,9 @@ async fn serve(world: &Shared, fates: &Fates) -> Server {
         let answer = world.answer(request);
         let mut world = world.lock();
         let replication = world.cluster("db").as_replication();
-        let writable = (0..3).filter(|ordinal| !replication.server(*ordinal).read_only).count();
+        let writable = (0..3)
+            .filter(|ordinal| !replication.server(*ordinal).read_only)
+            .count();
         assert!(writable <= 1, "two servers take writes");
         answer
     })
@@ -61,13 +66,28 @@ async fn every_pod_gets_the_image_one_after_the_other() {
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, UPGRADE, 0).await;
         assert_eq!(rollout(&world), all(NEWER, 0), "{}", run.stderr);
-        assert!(run.stdout.starts_with("Every pod of db runs mariadb:11.8.9 (11.8.9)."), "{}", run.stdout);
+        assert!(
+            run.stdout
+                .starts_with("Every pod of db runs mariadb:11.8.9 (11.8.9)."),
+            "{}",
+            run.stdout
+        );
         assert_eq!(standing(&world), runs(false));
         assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
-        assert_eq!(world.lock().cluster("db").rolling.conversions, 0, "the series is the same");
+        assert_eq!(
+            world.lock().cluster("db").rolling.conversions,
+            0,
+            "the series is the same"
+        );
         insta::assert_snapshot!("upgrade", without_waits(&run.stderr));
         let again = played(&server, UPGRADE, 0).await;
-        assert!(again.stdout.contains("every pod of db runs mariadb:11.8.9 already"), "{}", again.stdout);
+        assert!(
+            again
+                .stdout
+                .contains("every pod of db runs mariadb:11.8.9 already"),
+            "{}",
+            again.stdout
+        );
     }
 }
 
@@ -91,7 +111,11 @@ async fn an_image_without_galera_is_found_before_anything_changes() {
     world.lock().helpers.without_galera.insert(NEWER.to_owned());
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, UPGRADE, 5).await;
-    assert!(run.stdout.contains("MDB790") && run.stdout.contains("libgalera"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("MDB790") && run.stdout.contains("libgalera"),
+        "{}",
+        run.stdout
+    );
     assert_eq!((rollout(&world), unfinished(&world)), (all(OLD, 0), false));
 }
 
@@ -101,21 +125,45 @@ async fn it_ends_at_the_partition_and_continues_with_a_lower_one() {
         let server = serve(&world, &Fates::default()).await;
         let first = played(&server, &to(NEWER, &["--partition", "2"]), 0).await;
         let (images, image, partition) = rollout(&world);
-        assert_eq!((images, image.as_str(), partition), (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER, 2));
-        assert!(first.stdout.contains("upgrade db --partition 1"), "{}", first.stdout);
+        assert_eq!(
+            (images, image.as_str(), partition),
+            (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER, 2)
+        );
+        assert!(
+            first.stdout.contains("upgrade db --partition 1"),
+            "{}",
+            first.stdout
+        );
         let seen = run_quickly(&server, &["status", "db"]).await;
-        assert!(seen.stdout.contains("held by partition 2"), "{}", seen.stdout);
+        assert!(
+            seen.stdout.contains("held by partition 2"),
+            "{}",
+            seen.stdout
+        );
         let same = played(&server, &["upgrade", "db", "--partition", "2", "-y"], 0).await;
-        assert!(same.stdout.contains("every pod from db-2 up of db runs mariadb:11.8.9 already"), "{}", same.stdout);
+        assert!(
+            same.stdout
+                .contains("every pod from db-2 up of db runs mariadb:11.8.9 already"),
+            "{}",
+            same.stdout
+        );
         played(&server, &["upgrade", "db", "--partition", "1", "-y"], 0).await;
         assert_eq!(rollout(&world).0, [OLD, NEWER, NEWER]);
         let none = played(&server, &["operation", "abort", "db", "-y"], 0).await;
-        assert!(none.stdout.contains("No operation on db is unfinished."), "{}", none.stdout);
+        assert!(
+            none.stdout.contains("No operation on db is unfinished."),
+            "{}",
+            none.stdout
+        );
         played(&server, &["operation", "resume", "db", "-y"], 0).await;
         assert_eq!(rollout(&world), all(NEWER, 0));
         assert!(!unfinished(&world));
         let none = played(&server, &["operation", "resume", "db", "-y"], 0).await;
-        assert!(none.stdout.contains("No operation on db is unfinished."), "{}", none.stdout);
+        assert!(
+            none.stdout.contains("No operation on db is unfinished."),
+            "{}",
+            none.stdout
+        );
     }
 }
 
@@ -125,26 +173,62 @@ async fn a_primary_comes_last_and_takes_writes_again() {
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, UPGRADE, 0).await;
     assert_eq!(rollout(&world), all(NEWER, 0), "{}", run.stderr);
-    assert!(!world.lock().cluster("db").as_replication().server(0).read_only, "it stays read-only");
-    assert!(run.stderr.contains("make db-0 writable again"), "{}", run.stderr);
+    assert!(
+        !world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .server(0)
+            .read_only,
+        "it stays read-only"
+    );
+    assert!(
+        run.stderr.contains("make db-0 writable again"),
+        "{}",
+        run.stderr
+    );
     played(&server, RESTART, 0).await;
-    assert!(!world.lock().cluster("db").as_replication().server(0).read_only, "it stays read-only");
+    assert!(
+        !world
+            .lock()
+            .cluster("db")
+            .as_replication()
+            .server(0)
+            .read_only,
+        "it stays read-only"
+    );
     assert!((0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).remade == 2));
 }
 
 /// A primary may be read-only for a reason, a switchover for example: only one that was restarted is made writable again.
 #[tokio::test]
 async fn a_primary_that_another_client_made_read_only_stays_so() {
-    for args in [&["upgrade", "db", "--image", NEWER, "-y", "--timeout", "4s"][..], &["restart", "db", "-y", "--timeout", "4s"]] {
+    for args in [
+        &["upgrade", "db", "--image", NEWER, "-y", "--timeout", "4s"][..],
+        &["restart", "db", "-y", "--timeout", "4s"],
+    ] {
         let world = replication();
         let server = serve(&world, &Fates::default()).await;
         let other = async {
             until(|| world.lock().cluster("db").member(2).remade > 0).await;
-            world.lock().cluster("db").as_replication().server(0).read_only = true;
+            world
+                .lock()
+                .cluster("db")
+                .as_replication()
+                .server(0)
+                .read_only = true;
         };
         let (run, ()) = tokio::join!(run_quickly(&server, args), other);
         assert_eq!(run.exit, 6, "{}{}", run.stdout, run.stderr);
-        assert!(world.lock().cluster("db").as_replication().server(0).read_only, "it was made writable");
+        assert!(
+            world
+                .lock()
+                .cluster("db")
+                .as_replication()
+                .server(0)
+                .read_only,
+            "it was made writable"
+        );
         assert_eq!(world.lock().cluster("db").member(0).remade, 0);
     }
 }
@@ -155,10 +239,26 @@ async fn a_newer_series_converts_the_tables_of_every_server() {
     (cluster.version, cluster.image) = ("11.4.5".into(), "mariadb:11.4".into());
     let world = World::with([cluster]);
     let server = serve(&world, &Fates::default()).await;
-    let planned = played(&server, &["upgrade", "db", "--image", "mariadb:11.8.6", "--dry-run"], 0).await;
-    assert!(planned.stdout.contains("irreversible: cannot be undone after this step"), "{}", planned.stdout);
+    let planned = played(
+        &server,
+        &["upgrade", "db", "--image", "mariadb:11.8.6", "--dry-run"],
+        0,
+    )
+    .await;
+    assert!(
+        planned
+            .stdout
+            .contains("irreversible: cannot be undone after this step"),
+        "{}",
+        planned.stdout
+    );
     let run = played(&server, &to("mariadb:11.8.6", &["--partition", "1"]), 0).await;
-    assert_eq!(world.lock().cluster("db").rolling.conversions, 2, "{}", run.stderr);
+    assert_eq!(
+        world.lock().cluster("db").rolling.conversions,
+        2,
+        "{}",
+        run.stderr
+    );
     let back = played(&server, &to("mariadb:11.4.5", &[]), 5).await;
     assert!(back.stdout.contains("MDB741"), "{}", back.stdout);
     assert_eq!(rollout(&world).1, "mariadb:11.8.6");
@@ -172,7 +272,9 @@ async fn what_must_not_begin_does_not() {
     (newest.version, newest.image) = ("10.11.19".into(), "mariadb:10.11.19".into());
     let skips = World::with([newest]);
     // Its Service selects all pods: it is unknown how clients find the primary.
-    let mut first = Cluster::replication("shop", "db", 3).controlled(true).led_by(2);
+    let mut first = Cluster::replication("shop", "db", 3)
+        .controlled(true)
+        .led_by(2);
     first.clients = None;
     let first = World::with([first]);
     let mut away = cluster(false);
@@ -197,7 +299,11 @@ async fn what_must_not_begin_does_not() {
         .await;
         let run = played(&server, &args, 5).await;
         assert!(run.stdout.contains(code), "{args:?}: {}", run.stdout);
-        assert!(run.stdout.contains("Nothing was changed."), "{args:?}: {}", run.stdout);
+        assert!(
+            run.stdout.contains("Nothing was changed."),
+            "{args:?}: {}",
+            run.stdout
+        );
         assert_eq!(rollout(world), before, "{args:?}");
     }
     let server = serve(&skips, &Fates::default()).await;
@@ -210,7 +316,11 @@ async fn an_image_that_cannot_be_had_changes_nothing() {
     world.lock().helpers.unpullable.insert(NEWER.to_owned());
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, UPGRADE, 5).await;
-    assert!(run.stdout.contains("MDB738") && run.stdout.contains("Nothing was changed."), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("MDB738") && run.stdout.contains("Nothing was changed."),
+        "{}",
+        run.stdout
+    );
     assert_eq!(rollout(&world), all(OLD, 0));
     assert!(!unfinished(&world) && world.lock().helpers.alive().is_empty());
 }
@@ -219,19 +329,34 @@ async fn an_image_that_cannot_be_had_changes_nothing() {
 #[tokio::test]
 async fn an_image_that_does_not_start_stops_the_rollout() {
     for ordered in [true, false] {
-        for way in [&["operation", "abort", "db", "-y"][..], &to("mariadb:11.8.10", &[]), &to(OLD, &[])] {
+        for way in [
+            &["operation", "abort", "db", "-y"][..],
+            &to("mariadb:11.8.10", &[]),
+            &to(OLD, &[]),
+        ] {
             let world = galera(ordered);
-            world.lock().cluster("db").rolling.stuck.insert(NEWER.to_owned());
+            world
+                .lock()
+                .cluster("db")
+                .rolling
+                .stuck
+                .insert(NEWER.to_owned());
             let server = serve(&world, &Fates::default()).await;
             let run = played(&server, UPGRADE, 5).await;
             assert!(run.stdout.contains("MDB737"), "{}", run.stdout);
-            assert_eq!(rollout(&world), (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER.into(), 2));
+            assert_eq!(
+                rollout(&world),
+                (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER.into(), 2)
+            );
             assert!(unfinished(&world));
             played(&server, way, 0).await;
             let (images, image, partition) = rollout(&world);
             let wanted = if way[0] == "operation" { OLD } else { way[3] };
             assert_eq!((image.as_str(), partition), (wanted, 0), "{way:?}");
-            assert!(images.iter().all(|own| own == wanted), "{way:?}: {images:?}");
+            assert!(
+                images.iter().all(|own| own == wanted),
+                "{way:?}: {images:?}"
+            );
             assert!(!unfinished(&world));
         }
     }
@@ -244,13 +369,19 @@ async fn a_member_that_does_not_join_keeps_the_next_one_running() {
     let server = serve(&world, &Fates::default()).await;
     let run = run_quickly(&server, &to(NEWER, &["--timeout", "8s"])).await;
     assert_eq!(run.exit, 6, "{}{}", run.stdout, run.stderr);
-    assert_eq!(rollout(&world), (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER.into(), 2));
+    assert_eq!(
+        rollout(&world),
+        (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER.into(), 2)
+    );
 }
 
 #[tokio::test]
 async fn a_change_by_another_client_is_noticed_and_not_overwritten() {
-    let changes: [fn(&mut Cluster); 3] =
-        [|cluster| cluster.set_image("mariadb:11.8.7"), |cluster| cluster.partition = 0, |cluster| cluster.scale_from_outside(5)];
+    let changes: [fn(&mut Cluster); 3] = [
+        |cluster| cluster.set_image("mariadb:11.8.7"),
+        |cluster| cluster.partition = 0,
+        |cluster| cluster.scale_from_outside(5),
+    ];
     for change in changes {
         let world = galera(false);
         let server = serve(&world, &Fates::default()).await;
@@ -278,7 +409,11 @@ async fn a_budget_that_allows_no_eviction_is_waited_for() {
         world.lock().cluster("db").disruptions_allowed = 1;
     };
     let (run, ()) = tokio::join!(played(&server, RESTART, 0), later);
-    assert!(one_line(&run.stderr).contains("disruption budget"), "{}", run.stderr);
+    assert!(
+        one_line(&run.stderr).contains("disruption budget"),
+        "{}",
+        run.stderr
+    );
     assert!((0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).remade == 1));
     assert_eq!(rollout(&world), all(OLD, 0));
 }
@@ -288,8 +423,14 @@ async fn one_pod_is_restarted_alone() {
     let world = galera(true);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["restart", "--pod", "db-1", "-y"], 0).await;
-    assert!(run.stdout.starts_with("db-1 was restarted"), "{}", run.stdout);
-    let remade: Vec<u32> = (0..3).map(|ordinal| world.lock().cluster("db").member(ordinal).remade).collect();
+    assert!(
+        run.stdout.starts_with("db-1 was restarted"),
+        "{}",
+        run.stdout
+    );
+    let remade: Vec<u32> = (0..3)
+        .map(|ordinal| world.lock().cluster("db").member(ordinal).remade)
+        .collect();
     assert_eq!(remade, [0, 1, 0]);
     let other = run_quickly(&server, &["restart", "web", "--pod", "db-1", "-y"]).await;
     assert_eq!(other.exit, 2, "{}", other.stderr);
@@ -312,7 +453,10 @@ async fn a_cluster_of_the_operator_is_upgraded_through_its_object() {
         let first = played(&server, &to(NEWER, &["--partition", "2"]), 0).await;
         assert_eq!(rollout(&world).0, [OLD, OLD, NEWER], "{}", first.stderr);
         let told = world.lock().cluster("db").operator().spec["updateStrategy"].clone();
-        assert_eq!((&told["type"], &told["rollingUpdate"]["partition"]), (&"RollingUpdate".into(), &2.into()));
+        assert_eq!(
+            (&told["type"], &told["rollingUpdate"]["partition"]),
+            (&"RollingUpdate".into(), &2.into())
+        );
         played(&server, &["restart", "db", "--pod", "db-1", "-y"], 5).await;
         played(&server, &["upgrade", "db", "-y"], 0).await;
         assert_eq!(rollout(&world), all(NEWER, 0));
@@ -320,8 +464,10 @@ async fn a_cluster_of_the_operator_is_upgraded_through_its_object() {
         assert_eq!(told, strategy);
         assert!(!unfinished(&world));
     }
-    let changes: [fn(&mut serde_json::Value); 2] =
-        [|spec| spec["suspend"] = true.into(), |spec| spec["updateStrategy"]["type"] = "Never".into()];
+    let changes: [fn(&mut serde_json::Value); 2] = [
+        |spec| spec["suspend"] = true.into(),
+        |spec| spec["updateStrategy"]["type"] = "Never".into(),
+    ];
     for change in changes {
         let mut cluster = cluster(false).managed();
         cluster.tell_operator(change);
@@ -342,11 +488,18 @@ async fn cut(number: usize, fate: Fate, way: &'static [&'static str]) {
     let server = serve(&world, &Fates::default()).await;
     if unfinished(&world) {
         let run = run_quickly(&server, way).await;
-        assert_eq!(run.exit, 0, "{cut}\n{}{}{}", first.stderr, run.stdout, run.stderr);
+        assert_eq!(
+            run.exit, 0,
+            "{cut}\n{}{}{}",
+            first.stderr, run.stdout, run.stderr
+        );
     }
     let (images, image, partition) = rollout(&world);
     // Before the journal was written, or aborted: as it was.
-    assert!(image == NEWER || image == OLD && first.exit != 0, "{cut}: {image}");
+    assert!(
+        image == NEWER || image == OLD && first.exit != 0,
+        "{cut}: {image}"
+    );
     assert!(images.iter().all(|own| *own == image), "{cut}: {images:?}");
     assert_eq!(partition, 0, "{cut}");
     assert_eq!(standing(&world), runs(false), "{cut}");
@@ -360,7 +513,11 @@ async fn cut_at(fate: Fate, way: &'static [&'static str]) {
     played(&server, UPGRADE, 0).await;
     let all = fates.count();
     assert!(all > 10, "{all} changes");
-    stream::iter(points(all)).map(|number| cut(number, fate, way)).buffer_unordered(AT_ONCE).collect::<Vec<()>>().await;
+    stream::iter(points(all))
+        .map(|number| cut(number, fate, way))
+        .buffer_unordered(AT_ONCE)
+        .collect::<Vec<()>>()
+        .await;
 }
 
 #[tokio::test]
@@ -386,7 +543,13 @@ async fn a_primary_that_was_restarted_is_made_writable_again_also_by_an_abort() 
         let world = replication();
         let dies = world.clone();
         let server = Server::start(move |request| {
-            if dies.lock().cluster("db").as_replication().server(0).read_only {
+            if dies
+                .lock()
+                .cluster("db")
+                .as_replication()
+                .server(0)
+                .read_only
+            {
                 return Answer::error(401, "Unauthorized");
             }
             dies.answer(request)
@@ -395,9 +558,27 @@ async fn a_primary_that_was_restarted_is_made_writable_again_also_by_an_abort() 
         run_quickly(&server, args).await;
         drop(server);
         let server = serve(&world, &Fates::default()).await;
-        assert!(world.lock().cluster("db").as_replication().server(0).read_only && unfinished(&world), "{args:?}");
+        assert!(
+            world
+                .lock()
+                .cluster("db")
+                .as_replication()
+                .server(0)
+                .read_only
+                && unfinished(&world),
+            "{args:?}"
+        );
         let back = played(&server, &["operation", "abort", "db", "-y"], 0).await;
-        assert!(!world.lock().cluster("db").as_replication().server(0).read_only, "{args:?}: {}", back.stderr);
+        assert!(
+            !world
+                .lock()
+                .cluster("db")
+                .as_replication()
+                .server(0)
+                .read_only,
+            "{args:?}: {}",
+            back.stderr
+        );
         assert!(!unfinished(&world), "{args:?}");
         assert_eq!(rollout(&world), all(OLD, 0), "{args:?}");
     }

@@ -14,13 +14,21 @@ fn one_line(text: &str) -> String {
 
 #[tokio::test]
 async fn a_cluster_whose_start_program_leaves_the_switch_out_is_not_stopped() {
-    for log in ["[Note] Starting MariaDB 11.8.9-MariaDB as process 1\n", "waiting for all members to report\n"] {
+    for log in [
+        "[Note] Starting MariaDB 11.8.9-MariaDB as process 1\n",
+        "waiting for all members to report\n",
+    ] {
         let world = World::with([cluster(false)]);
         world.lock().helpers.trial_log = Some(log);
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, STOP, 5).await;
         let said = one_line(&run.stdout);
-        assert!(said.contains("MDB764") && said.contains(log.trim()) && said.contains("Nothing was changed."), "{said}");
+        assert!(
+            said.contains("MDB764")
+                && said.contains(log.trim())
+                && said.contains("Nothing was changed."),
+            "{said}"
+        );
         assert_eq!((standing(&world), unfinished(&world)), (runs(false), false));
         assert!(world.lock().helpers.alive().is_empty());
     }
@@ -37,10 +45,20 @@ async fn a_server_that_is_killed_ends_the_stop_which_can_be_aborted() {
         let server = serve(&world, &Fates::default()).await;
         let run = played(&server, STOP, 5).await;
         let said = one_line(&run.stdout);
-        assert!(said.contains("MDB765") && said.contains("operation abort db"), "{said}");
-        assert_eq!(standing(&world).0, members - 1, "no other server is stopped");
+        assert!(
+            said.contains("MDB765") && said.contains("operation abort db"),
+            "{said}"
+        );
+        assert_eq!(
+            standing(&world).0,
+            members - 1,
+            "no other server is stopped"
+        );
         played(&server, ABORT, 0).await;
-        assert_eq!(standing(&world), (members, 0, false, vec![(0..members).collect()]));
+        assert_eq!(
+            standing(&world),
+            (members, 0, false, vec![(0..members).collect()])
+        );
         assert!(!unfinished(&world));
     }
 }
@@ -60,7 +78,12 @@ async fn a_cluster_of_one_member_stops_starts_and_is_recovered() {
     let world = World::with([killed]);
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;
-    assert_eq!((standing(&world), unfinished(&world)), (runs, false), "{}", run.stderr);
+    assert_eq!(
+        (standing(&world), unfinished(&world)),
+        (runs, false),
+        "{}",
+        run.stderr
+    );
     insta::assert_snapshot!("recovered_alone", without_waits(&run.text(&server)));
 }
 
@@ -71,7 +94,11 @@ async fn left_in_the_middle() -> Shared {
     played(&serve(&world, &died).await, STOP, 0).await;
     for number in 1..=died.count() {
         let world = World::with([cluster(false)]);
-        run_quickly(&serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await, STOP).await;
+        run_quickly(
+            &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
+            STOP,
+        )
+        .await;
         if standing(&world).0 == 1 && unfinished(&world) {
             return world;
         }
@@ -84,18 +111,45 @@ async fn what_is_given_up_stands_as_it_was_left_and_others_can_begin() {
     let world = left_in_the_middle().await;
     let server = serve(&world, &Fates::default()).await;
     let locked = played(&server, STOP, 5).await;
-    assert!(locked.stdout.contains("MDB701") && locked.stdout.contains("operation abort db --give-up"), "{}", locked.stdout);
+    assert!(
+        locked.stdout.contains("MDB701") && locked.stdout.contains("operation abort db --give-up"),
+        "{}",
+        locked.stdout
+    );
     let before = standing(&world);
-    let shown = played(&server, &["operation", "abort", "db", "--give-up", "--dry-run"], 0).await;
-    assert!(shown.stdout.contains("would be removed") && unfinished(&world), "{}", shown.stdout);
+    let shown = played(
+        &server,
+        &["operation", "abort", "db", "--give-up", "--dry-run"],
+        0,
+    )
+    .await;
+    assert!(
+        shown.stdout.contains("would be removed") && unfinished(&world),
+        "{}",
+        shown.stdout
+    );
     let run = played(&server, GIVE_UP, 0).await;
     insta::assert_snapshot!("given_up", run.text(&server));
     assert_eq!((standing(&world), unfinished(&world)), (before, false));
-    let kept = world.lock().config_maps.kept("kubectl-mariadb.db", "givenUp");
-    assert_eq!((&kept["goal"], kept["begun"].as_array().map(|begun| begun.len() > 2)), (&json!("stop"), Some(true)));
+    let kept = world
+        .lock()
+        .config_maps
+        .kept("kubectl-mariadb.db", "givenUp");
+    assert_eq!(
+        (
+            &kept["goal"],
+            kept["begun"].as_array().map(|begun| begun.len() > 2)
+        ),
+        (&json!("stop"), Some(true))
+    );
     let history = played(&server, &["operation", "show", "db"], 0).await;
     assert!(history.stdout.contains("given up"), "{}", history.stdout);
-    assert!(played(&server, GIVE_UP, 0).await.stdout.contains("No operation on db is unfinished."));
+    assert!(
+        played(&server, GIVE_UP, 0)
+            .await
+            .stdout
+            .contains("No operation on db is unfinished.")
+    );
 }
 
 #[tokio::test]
@@ -106,10 +160,23 @@ async fn a_journal_that_cannot_be_read_can_be_given_up() {
         world.lock().config_maps.merge("kubectl-mariadb.db", &patch);
         let server = serve(&world, &Fates::default()).await;
         let stuck = played(&server, RESUME, 1).await;
-        assert!(stuck.stderr.contains("operation abort db --give-up"), "{}", stuck.stderr);
+        assert!(
+            stuck.stderr.contains("operation abort db --give-up"),
+            "{}",
+            stuck.stderr
+        );
         let run = played(&server, GIVE_UP, 0).await;
-        assert!(run.stdout.contains("kubectl mariadb status db"), "{}", run.stdout);
-        assert!(!played(&server, &["operation", "show", "db"], 0).await.stdout.contains("unfinished: "));
+        assert!(
+            run.stdout.contains("kubectl mariadb status db"),
+            "{}",
+            run.stdout
+        );
+        assert!(
+            !played(&server, &["operation", "show", "db"], 0)
+                .await
+                .stdout
+                .contains("unfinished: ")
+        );
     }
 }
 
@@ -125,7 +192,13 @@ async fn an_operation_that_is_being_carried_out_cannot_be_given_up() {
         world.lock().cluster("db").controller.idle = false;
     };
     let (first, ()) = tokio::join!(beating(&server), other);
-    assert_eq!((first.exit, standing(&world)), (0, down()), "{}{}", first.stdout, first.stderr);
+    assert_eq!(
+        (first.exit, standing(&world)),
+        (0, down()),
+        "{}{}",
+        first.stdout,
+        first.stderr
+    );
 }
 
 /// An operation whose helper pod cannot start has changed nothing: it leaves no lock.
@@ -137,9 +210,17 @@ async fn a_change_that_was_surely_not_made_locks_nothing() {
     let world = World::with([cluster]);
     let server = serve(&world, &Fates::default()).await;
     let image = world.lock().cluster("db").image.clone();
-    world.lock().helpers.unpullable.insert(format!("{image}@sha256:1"));
+    world
+        .lock()
+        .helpers
+        .unpullable
+        .insert(format!("{image}@sha256:1"));
     let run = played(&server, &["rebuild", "db-2", "-y"], 1).await;
-    assert!(run.stderr.contains("nothing was changed") && !unfinished(&world), "{}", run.stderr);
+    assert!(
+        run.stderr.contains("nothing was changed") && !unfinished(&world),
+        "{}",
+        run.stderr
+    );
 }
 
 /// After `stop` the set was started by hand and scaled to 0 again: `start` refuses, and names the command that works.
@@ -149,13 +230,32 @@ async fn an_outdated_record_of_a_stop_leads_to_a_recovery() {
     for ordinal in 0..3 {
         let mut locked = world.lock();
         let galera = locked.cluster("db").as_galera();
-        let uuid = galera.position(ordinal).split(':').next().unwrap().to_owned();
-        galera.put_grastate(ordinal, &format!("version: 2.1\nuuid: {uuid}\nseqno: -1\nsafe_to_bootstrap: 0"));
+        let uuid = galera
+            .position(ordinal)
+            .split(':')
+            .next()
+            .unwrap()
+            .to_owned();
+        galera.put_grastate(
+            ordinal,
+            &format!("version: 2.1\nuuid: {uuid}\nseqno: -1\nsafe_to_bootstrap: 0"),
+        );
     }
     let server = serve(&world, &Fates::default()).await;
     let refused = played(&server, START, 5).await;
-    assert!(refused.stdout.contains("MDB715") && refused.stdout.contains("galera recover db --replicas 3"), "{}", refused.stdout);
+    assert!(
+        refused.stdout.contains("MDB715")
+            && refused.stdout.contains("galera recover db --replicas 3"),
+        "{}",
+        refused.stdout
+    );
     played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 0).await;
     assert_eq!((standing(&world), unfinished(&world)), (runs(true), false));
-    assert!(world.lock().config_maps.kept("kubectl-mariadb.db", "stopped").is_null());
+    assert!(
+        world
+            .lock()
+            .config_maps
+            .kept("kubectl-mariadb.db", "stopped")
+            .is_null()
+    );
 }

@@ -19,7 +19,8 @@ async fn serve(world: &Shared, number: usize, fate: Fate) -> (Server, Arc<Mutex<
     let seen = Arc::clone(&count);
     let server = Server::start(move |request| {
         let mut count = seen.lock().unwrap();
-        let changes = matches!(request.method.as_str(), "POST" | "PATCH" | "DELETE") && request.query("dryRun").is_none();
+        let changes = matches!(request.method.as_str(), "POST" | "PATCH" | "DELETE")
+            && request.query("dryRun").is_none();
         if fate == Fate::Dies && *count >= number && number > 0 {
             return Answer::error(401, "Unauthorized");
         }
@@ -46,17 +47,32 @@ async fn every_cut(args: &[&str], world: impl Fn() -> Shared, holds: impl Fn(&Sh
     assert_eq!(run_quickly(&server, args).await.exit, 0);
     let changes = *count.lock().unwrap();
     assert!(changes > 3, "{changes} changes");
-    for (fate, resumes) in [(Fate::Dies, true), (Fate::Dies, false), (Fate::Lost, false), (Fate::Never, false)] {
+    for (fate, resumes) in [
+        (Fate::Dies, true),
+        (Fate::Dies, false),
+        (Fate::Lost, false),
+        (Fate::Never, false),
+    ] {
         for number in points(changes) {
             let world = world();
             let (server, _) = serve(&world, number, fate).await;
             let first = run_quickly(&server, args).await;
             // The Jobs that an earlier run left have ended at their deadline.
-            let jobs: Vec<String> = world.lock().helpers.alive().into_iter().map(str::to_owned).collect();
+            let jobs: Vec<String> = world
+                .lock()
+                .helpers
+                .alive()
+                .into_iter()
+                .map(str::to_owned)
+                .collect();
             jobs.iter().for_each(|job| world.lock().helpers.end(job));
             let clean = world.serve().await;
             let again = run_quickly(&clean, if resumes { RESUME } else { args }).await;
-            let told = format!("{fate:?} {number}\n{}\n--- again\n{}", first.text(&server), again.text(&clean));
+            let told = format!(
+                "{fate:?} {number}\n{}\n--- again\n{}",
+                first.text(&server),
+                again.text(&clean)
+            );
             assert_eq!(again.exit, 0, "{told}");
             holds(&world, &told);
             assert_nothing_is_left(&world);
@@ -68,31 +84,55 @@ async fn every_cut(args: &[&str], world: impl Fn() -> Shared, holds: impl Fn(&Sh
 async fn a_prune_that_was_cut_off_is_run_again() {
     let world = || {
         let world = scaled_in();
-        world.lock().cluster("db").as_galera().put_foreign(4, 90_000);
+        world
+            .lock()
+            .cluster("db")
+            .as_galera()
+            .put_foreign(4, 90_000);
         world.lock().cluster("db").volumes.empty = [].into();
         world
     };
     let loss = format!("--accept-data-loss=data-db-4:{FOREIGN}:90000");
-    every_cut(&["pvc", "prune", "db", "-y", &loss], world, |world, told| {
-        let mut world = world.lock();
-        let cluster = world.cluster("db");
-        let left: Vec<u32> = cluster.members.iter().filter(|(_, member)| member.has_claim).map(|(ordinal, _)| *ordinal).collect();
-        assert_eq!(left, [0, 1, 2], "{told}");
-        let mut once = cluster.volumes.deleted.clone();
-        once.dedup();
-        assert_eq!(once.len(), cluster.volumes.deleted.len(), "deleted twice: {told}");
-    })
+    every_cut(
+        &["pvc", "prune", "db", "-y", &loss],
+        world,
+        |world, told| {
+            let mut world = world.lock();
+            let cluster = world.cluster("db");
+            let left: Vec<u32> = cluster
+                .members
+                .iter()
+                .filter(|(_, member)| member.has_claim)
+                .map(|(ordinal, _)| *ordinal)
+                .collect();
+            assert_eq!(left, [0, 1, 2], "{told}");
+            let mut once = cluster.volumes.deleted.clone();
+            once.dedup();
+            assert_eq!(
+                once.len(),
+                cluster.volumes.deleted.len(),
+                "deleted twice: {told}"
+            );
+        },
+    )
     .await;
 }
 
 #[tokio::test]
 async fn an_expansion_that_was_cut_off_is_run_again() {
     let world = || World::with([Cluster::galera("shop", "db", 3).controlled(false)]);
-    every_cut(&["pvc", "expand", "db", "--size", "2Gi", "-y"], world, |world, told| {
-        let mut world = world.lock();
-        let volumes = &world.cluster("db").volumes;
-        assert!((0..3).all(|ordinal| volumes.size(ordinal) == (2, 2)) && volumes.growing.is_empty(), "{told}");
-    })
+    every_cut(
+        &["pvc", "expand", "db", "--size", "2Gi", "-y"],
+        world,
+        |world, told| {
+            let mut world = world.lock();
+            let volumes = &world.cluster("db").volumes;
+            assert!(
+                (0..3).all(|ordinal| volumes.size(ordinal) == (2, 2)) && volumes.growing.is_empty(),
+                "{told}"
+            );
+        },
+    )
     .await;
 }
 
@@ -100,11 +140,20 @@ async fn an_expansion_that_was_cut_off_is_run_again() {
 async fn half_pruned() -> Shared {
     let world = scaled_in();
     let own = world.clone();
-    let server = Server::start(
-        move |request| if deleted(&own).is_empty() { own.answer(request) } else { Answer::error(401, "Unauthorized") },
-    )
+    let server = Server::start(move |request| {
+        if deleted(&own).is_empty() {
+            own.answer(request)
+        } else {
+            Answer::error(401, "Unauthorized")
+        }
+    })
     .await;
-    assert_ne!(run_quickly(&server, &["pvc", "prune", "db", "-y"]).await.exit, 0);
+    assert_ne!(
+        run_quickly(&server, &["pvc", "prune", "db", "-y"])
+            .await
+            .exit,
+        0
+    );
     assert_eq!(deleted(&world), ["data-db-3"]);
     world
 }
@@ -112,18 +161,34 @@ async fn half_pruned() -> Shared {
 #[tokio::test]
 async fn a_resumed_prune_reads_the_volumes_again() {
     let world = half_pruned().await;
-    world.lock().cluster("db").as_galera().put_foreign(4, 90_000);
+    world
+        .lock()
+        .cluster("db")
+        .as_galera()
+        .put_foreign(4, 90_000);
     let (exit, json) = document(&world, RESUME).await;
-    assert_eq!((exit, results(&json)), (0, vec![("data-db-3", "deleted"), ("data-db-4", "kept")]), "{json:#}");
+    assert_eq!(
+        (exit, results(&json)),
+        (0, vec![("data-db-3", "deleted"), ("data-db-4", "kept")]),
+        "{json:#}"
+    );
     assert_nothing_is_left(&world);
 }
 
 #[tokio::test]
 async fn an_aborted_prune_keeps_the_remaining_volumes() {
     let world = half_pruned().await;
-    assert!(played(&world, &["operation", "show", "db"], 0).await.stdout.contains("pvc prune"));
+    assert!(
+        played(&world, &["operation", "show", "db"], 0)
+            .await
+            .stdout
+            .contains("pvc prune")
+    );
     let run = played(&world, &["operation", "abort", "db", "-y"], 0).await;
-    assert_eq!(run.stdout, "1 volume of db was deleted, 1 was not deleted.\n");
+    assert_eq!(
+        run.stdout,
+        "1 volume of db was deleted, 1 was not deleted.\n"
+    );
     assert_eq!(deleted(&world), ["data-db-3"]);
     assert_nothing_is_left(&world);
 }
@@ -138,8 +203,13 @@ async fn a_running_expansion_does_not_delay_another_operation() {
         }
         played(&world, &["stop", "db", "-y"], 0).await
     };
-    let ((exit, json), _) =
-        tokio::join!(document(&world, &["pvc", "expand", "db", "--size", "2Gi", "-y", "--timeout=1m"]), stopping);
+    let ((exit, json), _) = tokio::join!(
+        document(
+            &world,
+            &["pvc", "expand", "db", "--size", "2Gi", "-y", "--timeout=1m"]
+        ),
+        stopping
+    );
     assert_eq!((exit, &json["code"]), (5, &json!("MDB762")), "{json:#}");
     assert_eq!(world.lock().cluster("db").volumes.size(1), (1, 1));
 }
@@ -147,10 +217,18 @@ async fn a_running_expansion_does_not_delay_another_operation() {
 #[tokio::test]
 async fn a_resumed_prune_ends_if_an_autoscaler_has_appeared() {
     let world = half_pruned().await;
-    world.lock().horizontal =
-        vec![json!({ "metadata": { "name": "load" }, "spec": { "scaleTargetRef": { "kind": "StatefulSet", "name": "db" } } })];
+    world.lock().horizontal = vec![
+        json!({ "metadata": { "name": "load" }, "spec": { "scaleTargetRef": { "kind": "StatefulSet", "name": "db" } } }),
+    ];
     assert!(played(&world, RESUME, 5).await.stdout.contains("MDB704"));
     assert_eq!(deleted(&world), ["data-db-3"]);
     assert_nothing_is_left(&world);
-    assert!(world.lock().config_maps.kept("kubectl-mariadb.db", "history").is_null(), "older versions can read the journal");
+    assert!(
+        world
+            .lock()
+            .config_maps
+            .kept("kubectl-mariadb.db", "history")
+            .is_null(),
+        "older versions can read the journal"
+    );
 }

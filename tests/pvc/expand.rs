@@ -13,14 +13,20 @@ fn cluster() -> Shared {
 fn sizes(world: &Shared) -> Vec<(u64, u64)> {
     let mut world = world.lock();
     let cluster = world.cluster("db");
-    (0..4).map(|ordinal| cluster.volumes.size(ordinal)).collect()
+    (0..4)
+        .map(|ordinal| cluster.volumes.size(ordinal))
+        .collect()
 }
 
 #[tokio::test]
 async fn every_wanted_volume_grows_and_the_template_is_mentioned() {
     let world = cluster();
     insta::assert_snapshot!("expanded", shown(&world, EXPAND).await);
-    assert_eq!(sizes(&world), [(3, 3), (3, 3), (3, 3), (1, 1)], "the left-over volume is not expanded");
+    assert_eq!(
+        sizes(&world),
+        [(3, 3), (3, 3), (3, 3), (1, 1)],
+        "the left-over volume is not expanded"
+    );
     assert_nothing_is_left(&world);
     let (exit, json) = document(&world, EXPAND).await;
     assert_eq!((exit, &json["outcome"]), (0, &json!("nothingToDo")));
@@ -83,7 +89,12 @@ async fn a_class_that_may_not_be_read_is_not_taken_for_one_that_expands() {
     let world = cluster();
     world.lock().denied = ["get storageclasses"].into();
     let run = played(&world, EXPAND, 8).await;
-    assert!(run.stderr.contains("get storageclasses") && run.stderr.contains("nothing more was changed"), "{}", run.stderr);
+    assert!(
+        run.stderr.contains("get storageclasses")
+            && run.stderr.contains("nothing more was changed"),
+        "{}",
+        run.stderr
+    );
     assert_eq!(sizes(&world), [(1, 1); 4]);
 }
 
@@ -92,14 +103,26 @@ async fn a_broken_one_stops_the_rest() {
     let world = cluster();
     world.lock().cluster("db").volumes.infeasible = Some(1);
     let (exit, json) = document(&world, EXPAND).await;
-    let expected = [("data-db-0", "expanded"), ("data-db-1", "failed"), ("data-db-2", "notReached")];
-    assert_eq!((exit, results(&json), &json["code"]), (1, expected.to_vec(), &json!("MDB763")), "{json:#}");
+    let expected = [
+        ("data-db-0", "expanded"),
+        ("data-db-1", "failed"),
+        ("data-db-2", "notReached"),
+    ];
+    assert_eq!(
+        (exit, results(&json), &json["code"]),
+        (1, expected.to_vec(), &json!("MDB763")),
+        "{json:#}"
+    );
     assert_eq!(sizes(&world), [(3, 3), (3, 1), (1, 1), (1, 1)]);
     // Once more: it is found before anything changes.
     refused(&world, EXPAND, "MDB761").await;
     world.lock().cluster("db").volumes.infeasible = None;
     let (exit, json) = document(&world, EXPAND).await;
-    assert_eq!((exit, results(&json)), (0, vec![("data-db-2", "expanded")]), "{json:#}");
+    assert_eq!(
+        (exit, results(&json)),
+        (0, vec![("data-db-2", "expanded")]),
+        "{json:#}"
+    );
     assert_eq!(sizes(&world)[..3], [(3, 3); 3]);
 }
 
@@ -108,13 +131,29 @@ async fn an_expansion_that_does_not_finish_is_reported_with_its_state() {
     let world = cluster();
     world.lock().cluster("db").volumes.stuck = Some(0);
     let run = played(&world, &[EXPAND, &["--timeout", "1s"]].concat(), 6).await;
-    assert!(run.stdout.contains("the capacity of data-db-0 is 1Gi") && run.stdout.contains("MDB763"), "{}", run.stdout);
-    assert!(run.stdout.contains("describe pvc data-db-0"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("the capacity of data-db-0 is 1Gi") && run.stdout.contains("MDB763"),
+        "{}",
+        run.stdout
+    );
+    assert!(
+        run.stdout.contains("describe pvc data-db-0"),
+        "{}",
+        run.stdout
+    );
     played(&world, &[EXPAND, &["--timeout", "1s"]].concat(), 6).await;
-    assert_eq!(sizes(&world), [(3, 1), (1, 1), (1, 1), (1, 1)], "a second run waits for the same PVC");
+    assert_eq!(
+        sizes(&world),
+        [(3, 1), (1, 1), (1, 1), (1, 1)],
+        "a second run waits for the same PVC"
+    );
     world.lock().cluster("db").volumes.stuck = None;
     let run = played(&world, &["operation", "resume", "db", "-y"], 0).await;
-    assert!(run.stdout.contains("3 volumes of db have 3Gi now"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("3 volumes of db have 3Gi now"),
+        "{}",
+        run.stdout
+    );
 }
 
 #[tokio::test]
@@ -131,10 +170,27 @@ async fn a_member_that_does_not_run_grows_at_its_next_start() {
 #[tokio::test]
 async fn a_dry_run_changes_nothing_and_asks_the_api_server() {
     let world = cluster();
-    insta::assert_snapshot!("dry_run_expand", shown(&world, &["pvc", "expand", "db", "--size", "3Gi", "--dry-run=server"]).await);
+    insta::assert_snapshot!(
+        "dry_run_expand",
+        shown(
+            &world,
+            &["pvc", "expand", "db", "--size", "3Gi", "--dry-run=server"]
+        )
+        .await
+    );
     assert_eq!(sizes(&world), [(1, 1); 4]);
     let server = world.serve().await;
     let no = run_at_terminal(&server, &["pvc", "expand", "db", "--size", "3Gi"], "n\n").await;
-    assert_eq!((no.exit, sizes(&world)), (7, vec![(1, 1); 4]), "{}", no.text(&server));
-    assert_eq!(run_quickly(&server, &["pvc", "expand", "db", "--size", "3Gi"]).await.exit, 5);
+    assert_eq!(
+        (no.exit, sizes(&world)),
+        (7, vec![(1, 1); 4]),
+        "{}",
+        no.text(&server)
+    );
+    assert_eq!(
+        run_quickly(&server, &["pvc", "expand", "db", "--size", "3Gi"])
+            .await
+            .exit,
+        5
+    );
 }

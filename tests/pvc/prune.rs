@@ -10,9 +10,20 @@ async fn what_the_members_hold_goes_and_nothing_else() {
     insta::assert_snapshot!("pruned", shown(&world, PRUNE).await);
     assert_eq!(deleted(&world), ["data-db-3", "data-db-4"]);
     assert_nothing_is_left(&world);
-    assert!(world.lock().cluster("db").members.range(..3).all(|(_, member)| member.has_claim));
+    assert!(
+        world
+            .lock()
+            .cluster("db")
+            .members
+            .range(..3)
+            .all(|(_, member)| member.has_claim)
+    );
     let run = played(&world, PRUNE, 0).await;
-    assert!(run.stdout.starts_with("No volume of db is left over."), "{}", run.stdout);
+    assert!(
+        run.stdout.starts_with("No volume of db is left over."),
+        "{}",
+        run.stdout
+    );
     assert_eq!(deleted(&world).len(), 2);
 }
 
@@ -30,14 +41,25 @@ async fn what_is_ahead_foreign_or_unknown_stays_with_its_reason() {
     // Only that one is left: none of the requested volumes can be deleted.
     insta::assert_snapshot!("all_stay", shown(&world, PRUNE).await);
     let (exit, json) = document(&world, PRUNE).await;
-    assert_eq!((exit, &json["kind"], &json["code"]), (5, &json!("Refusal"), &json!("MDB757")));
-    let other = played(&world, &[PRUNE, &["--accept-data-loss=data-db-4:unknown:x"]].concat(), 5).await;
+    assert_eq!(
+        (exit, &json["kind"], &json["code"]),
+        (5, &json!("Refusal"), &json!("MDB757"))
+    );
+    let other = played(
+        &world,
+        &[PRUNE, &["--accept-data-loss=data-db-4:unknown:x"]].concat(),
+        5,
+    )
+    .await;
     assert!(other.stdout.contains("MDB757"), "{}", other.stdout);
     assert_eq!(deleted(&world), ["data-db-3"]);
     let words = format!("--accept-data-loss=data-db-4:{FOREIGN}:90000");
     let command = json["next"][0].as_str().unwrap();
     assert!(command.ends_with(&words), "{command}");
-    insta::assert_snapshot!("accepted", shown(&world, &[PRUNE, &[&words]].concat()).await);
+    insta::assert_snapshot!(
+        "accepted",
+        shown(&world, &[PRUNE, &[&words]].concat()).await
+    );
     assert_eq!(deleted(&world), ["data-db-3", "data-db-4"]);
     assert_nothing_is_left(&world);
 }
@@ -47,10 +69,17 @@ async fn kept(grastate: &'static str) -> (String, String) {
     let world = scaled_in();
     world.lock().cluster("db").member(4).grastate = Some(grastate);
     let (exit, json) = document(&world, PRUNE).await;
-    assert_eq!((exit, deleted(&world)), (0, vec!["data-db-3".to_owned()]), "{json:#}");
+    assert_eq!(
+        (exit, deleted(&world)),
+        (0, vec!["data-db-3".to_owned()]),
+        "{json:#}"
+    );
     let kept = &json["volumes"][1];
     assert_eq!(kept["result"], "kept", "{json:#}");
-    (kept["because"].as_str().unwrap().to_owned(), kept["loss"].as_str().unwrap().to_owned())
+    (
+        kept["because"].as_str().unwrap().to_owned(),
+        kept["loss"].as_str().unwrap().to_owned(),
+    )
 }
 
 #[tokio::test]
@@ -61,7 +90,10 @@ async fn unknown_is_kept_whatever_the_reason() {
     assert_eq!(loss, "data-db-4:2ec812f1-e4f6-11f1-ad8a-000000000001:5000");
     let killed = "uuid: 2ec812f1-e4f6-11f1-ad8a-000000000001\nseqno: -1\nsafe_to_bootstrap: 0\n";
     let (because, loss) = kept(killed).await;
-    assert!(because.contains("seqno -1") && loss.starts_with("data-db-4:unknown:uid-"), "{because} {loss}");
+    assert!(
+        because.contains("seqno -1") && loss.starts_with("data-db-4:unknown:uid-"),
+        "{because} {loss}"
+    );
     let zeroed = "uuid: 00000000-0000-0000-0000-000000000000\nseqno: -1\nsafe_to_bootstrap: 0\n";
     assert!(kept(zeroed).await.0.contains("zero UUID"));
     assert!(kept("garbage").await.0.contains("unreadable"));
@@ -72,8 +104,18 @@ async fn unknown_is_kept_whatever_the_reason() {
     world.lock().cluster("db").member(4).grastate =
         Some("uuid: 2ec812f1-e4f6-11f1-ad8a-000000000001\nseqno: 3\nsafe_to_bootstrap: 0\n");
     let (_, json) = document(&world, PRUNE).await;
-    assert_eq!(results(&json), [("data-db-3", "deleted"), ("data-db-4", "kept")], "{json:#}");
-    assert!(json["volumes"][1]["because"].as_str().unwrap().contains("gvwstate.dat"), "{json:#}");
+    assert_eq!(
+        results(&json),
+        [("data-db-3", "deleted"), ("data-db-4", "kept")],
+        "{json:#}"
+    );
+    assert!(
+        json["volumes"][1]["because"]
+            .as_str()
+            .unwrap()
+            .contains("gvwstate.dat"),
+        "{json:#}"
+    );
 }
 
 #[tokio::test]
@@ -87,7 +129,13 @@ async fn an_empty_volume_goes_also_where_positions_are_unknown() {
     assert_eq!(deleted(&world), ["data-db-4"]);
     let (exit, json) = document(&world, PRUNE).await;
     assert_eq!((exit, &json["code"]), (5, &json!("MDB757")));
-    let words = json["next"][0].as_str().unwrap().rsplit(' ').next().unwrap().to_owned();
+    let words = json["next"][0]
+        .as_str()
+        .unwrap()
+        .rsplit(' ')
+        .next()
+        .unwrap()
+        .to_owned();
     played(&world, &[PRUNE, &[&words]].concat(), 0).await;
     assert_eq!(deleted(&world), ["data-db-4", "data-db-3"]);
 }
@@ -97,8 +145,15 @@ async fn a_volume_that_another_pod_mounts_is_neither_read_nor_deleted() {
     let world = scaled_in();
     world.lock().cluster("db").volumes.guests = vec![("dump".to_owned(), "data-db-4".to_owned())];
     let (exit, json) = document(&world, PRUNE).await;
-    assert_eq!((exit, results(&json)), (0, vec![("data-db-3", "deleted"), ("data-db-4", "kept")]));
-    assert!(json["volumes"][1]["because"] == "it is used by dump" && json["volumes"][1]["loss"].is_null(), "{json:#}");
+    assert_eq!(
+        (exit, results(&json)),
+        (0, vec![("data-db-3", "deleted"), ("data-db-4", "kept")])
+    );
+    assert!(
+        json["volumes"][1]["because"] == "it is used by dump"
+            && json["volumes"][1]["loss"].is_null(),
+        "{json:#}"
+    );
     assert_eq!(world.lock().helpers.created.len(), 1);
 }
 
@@ -106,7 +161,10 @@ async fn refused(world: &Shared, code: &str) -> Value {
     let (exit, json) = document(world, PRUNE).await;
     assert_eq!((exit, json["code"].as_str()), (5, Some(code)), "{json:#}");
     assert_eq!(deleted(world), Vec::<String>::new());
-    assert!(world.lock().helpers.created.is_empty(), "no volume is read that is not judged");
+    assert!(
+        world.lock().helpers.created.is_empty(),
+        "no volume is read that is not judged"
+    );
     json
 }
 
@@ -131,7 +189,10 @@ async fn nothing_is_left_over_of_a_cluster_that_is_stopped() {
     played(&world, &["stop", "db", "-y"], 0).await;
     world.lock().helpers.created.clear();
     let json = refused(&world, "MDB755").await;
-    assert!(json["evidence"].to_string().contains("record of the stop"), "{json:#}");
+    assert!(
+        json["evidence"].to_string().contains("record of the stop"),
+        "{json:#}"
+    );
     let zero = scaled_in();
     zero.lock().cluster("db").scale(0);
     refused(&zero, "MDB755").await;
@@ -152,18 +213,25 @@ async fn an_unfinished_operation_and_an_autoscaler_come_first() {
         if *dead {
             return Answer::error(401, "Unauthorized");
         }
-        *dead = request.method == "PATCH" && request.path.contains("/statefulsets/") && request.query("dryRun").is_none();
+        *dead = request.method == "PATCH"
+            && request.path.contains("/statefulsets/")
+            && request.query("dryRun").is_none();
         own.answer(request)
     })
     .await;
     assert_ne!(run_quickly(&dying, &["stop", "db", "-y"]).await.exit, 0);
     assert!(*first.lock().unwrap());
     let run = run_quickly(&server, PRUNE).await;
-    assert!(run.exit == 5 && run.stdout.contains("MDB701"), "{}", run.text(&server));
+    assert!(
+        run.exit == 5 && run.stdout.contains("MDB701"),
+        "{}",
+        run.text(&server)
+    );
     assert_eq!(deleted(&world), Vec::<String>::new());
     let scaled = scaled_in();
-    scaled.lock().horizontal =
-        vec![json!({ "metadata": { "name": "load" }, "spec": { "scaleTargetRef": { "kind": "StatefulSet", "name": "db" } } })];
+    scaled.lock().horizontal = vec![
+        json!({ "metadata": { "name": "load" }, "spec": { "scaleTargetRef": { "kind": "StatefulSet", "name": "db" } } }),
+    ];
     refused(&scaled, "MDB704").await;
 }
 
@@ -172,9 +240,18 @@ async fn the_questions_are_two_and_each_may_be_answered_with_no() {
     let world = scaled_in();
     let server = world.serve().await;
     let nobody = run_quickly(&server, &["pvc", "prune", "db"]).await;
-    assert!(nobody.exit == 5 && nobody.stdout.contains("add -y"), "{}", nobody.text(&server));
+    assert!(
+        nobody.exit == 5 && nobody.stdout.contains("add -y"),
+        "{}",
+        nobody.text(&server)
+    );
     assert!(world.lock().helpers.created.is_empty());
-    insta::assert_snapshot!("declined", run_at_terminal(&server, &["pvc", "prune", "db"], "y\nn\n").await.text(&server));
+    insta::assert_snapshot!(
+        "declined",
+        run_at_terminal(&server, &["pvc", "prune", "db"], "y\nn\n")
+            .await
+            .text(&server)
+    );
     assert_eq!(deleted(&world), Vec::<String>::new());
     assert_nothing_is_left(&world);
 }
@@ -182,9 +259,18 @@ async fn the_questions_are_two_and_each_may_be_answered_with_no() {
 #[tokio::test]
 async fn a_dry_run_reads_and_deletes_nothing() {
     let world = scaled_in();
-    insta::assert_snapshot!("dry_run", shown(&world, &["pvc", "prune", "db", "--dry-run"]).await);
+    insta::assert_snapshot!(
+        "dry_run",
+        shown(&world, &["pvc", "prune", "db", "--dry-run"]).await
+    );
     let (exit, json) = document(&world, &["pvc", "prune", "db", "--dry-run=server"]).await;
-    assert_eq!((exit, results(&json)), (0, vec![("data-db-3", "wouldRead"), ("data-db-4", "wouldRead")]));
+    assert_eq!(
+        (exit, results(&json)),
+        (
+            0,
+            vec![("data-db-3", "wouldRead"), ("data-db-4", "wouldRead")]
+        )
+    );
     assert_eq!(json["volumes"][0]["server"], "accepted");
     assert!(world.lock().helpers.created.is_empty() && deleted(&world).is_empty());
     assert!(world.lock().cluster("db").members[&3].has_claim);
@@ -194,9 +280,18 @@ async fn a_dry_run_reads_and_deletes_nothing() {
 async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
     type Change = fn(&mut World);
     let changes: [(Change, &str); 3] = [
-        (|world| world.cluster("db").scale_from_outside(4), "metadata.generation"),
+        (
+            |world| world.cluster("db").scale_from_outside(4),
+            "metadata.generation",
+        ),
         (|world| world.cluster("db").crash_loop(1), "db-1"),
-        (|world| world.cluster("db").volumes.guests = vec![("dump".to_owned(), "data-db-4".to_owned())], "used by dump"),
+        (
+            |world| {
+                world.cluster("db").volumes.guests =
+                    vec![("dump".to_owned(), "data-db-4".to_owned())]
+            },
+            "used by dump",
+        ),
     ];
     for (change, says) in changes {
         let world = scaled_in();
@@ -204,7 +299,10 @@ async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
         // As soon as the first one is deleted.
         let server = Server::start(move |request| {
             let answer = own.answer(request);
-            if request.method == "DELETE" && request.path.ends_with("/data-db-3") && request.query("dryRun").is_none() {
+            if request.method == "DELETE"
+                && request.path.ends_with("/data-db-3")
+                && request.query("dryRun").is_none()
+            {
                 change(&mut own.lock());
             }
             answer
@@ -212,8 +310,21 @@ async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
         .await;
         let run = run_quickly(&server, &[PRUNE, &["-o", "json"]].concat()).await;
         let json: Value = serde_json::from_str(&run.stdout).unwrap();
-        assert_eq!((run.exit, results(&json)), (5, vec![("data-db-3", "deleted"), ("data-db-4", "notReached")]), "{json:#}");
-        assert!(json["volumes"][1]["because"].as_str().unwrap().contains(says), "{json:#}");
+        assert_eq!(
+            (run.exit, results(&json)),
+            (
+                5,
+                vec![("data-db-3", "deleted"), ("data-db-4", "notReached")]
+            ),
+            "{json:#}"
+        );
+        assert!(
+            json["volumes"][1]["because"]
+                .as_str()
+                .unwrap()
+                .contains(says),
+            "{json:#}"
+        );
         assert_eq!(deleted(&world), ["data-db-3"]);
         assert_nothing_is_left(&world);
     }
@@ -239,7 +350,11 @@ async fn an_operation_that_was_begun_meanwhile_ends_it() {
     })
     .await;
     let run = run_quickly(&server, PRUNE).await;
-    assert!(run.exit == 5 && run.stdout.contains("MDB762"), "{}", run.text(&server));
+    assert!(
+        run.exit == 5 && run.stdout.contains("MDB762"),
+        "{}",
+        run.text(&server)
+    );
     assert_eq!(deleted(&world), Vec::<String>::new());
     // The next run reads everything again.
     assert_eq!(run_quickly(&other, PRUNE).await.exit, 0);
@@ -253,8 +368,13 @@ fn history() -> String {
 
 #[tokio::test]
 async fn missing_permissions_end_it_before_anything_is_deleted() {
-    for right in ["list persistentvolumeclaims", "create jobs", "create pods", "get configmaps", "delete persistentvolumeclaims"]
-    {
+    for right in [
+        "list persistentvolumeclaims",
+        "create jobs",
+        "create pods",
+        "get configmaps",
+        "delete persistentvolumeclaims",
+    ] {
         let world = scaled_in();
         world.lock().denied = [right].into();
         let run = played(&world, PRUNE, 8).await;
@@ -265,7 +385,11 @@ async fn missing_permissions_end_it_before_anything_is_deleted() {
     let world = scaled_in();
     world.lock().denied = ["get persistentvolumes"].into();
     let run = played(&world, PRUNE, 0).await;
-    assert!(run.stdout.contains("its data is probably deleted as well"), "{}", run.stdout);
+    assert!(
+        run.stdout.contains("its data is probably deleted as well"),
+        "{}",
+        run.stdout
+    );
 }
 
 #[tokio::test]
@@ -290,9 +414,25 @@ async fn what_every_server_has_logged_goes_and_what_a_former_primary_wrote_alone
     insta::assert_snapshot!("replicas_pruned", shown(&world, PRUNE).await);
     assert_eq!(deleted(&world), ["data-db-3"]);
     let (_, json) = document(&world, PRUNE).await;
-    let accept = |at: usize| format!("--accept-data-loss={}", json["next"][at].as_str().unwrap().rsplit_once('=').unwrap().1);
-    assert!(accept(0).starts_with("--accept-data-loss=data-db-4:0-104-"), "{json:#}");
-    assert!(accept(1).starts_with("--accept-data-loss=data-db-5:unknown:"), "{json:#}");
+    let accept = |at: usize| {
+        format!(
+            "--accept-data-loss={}",
+            json["next"][at]
+                .as_str()
+                .unwrap()
+                .rsplit_once('=')
+                .unwrap()
+                .1
+        )
+    };
+    assert!(
+        accept(0).starts_with("--accept-data-loss=data-db-4:0-104-"),
+        "{json:#}"
+    );
+    assert!(
+        accept(1).starts_with("--accept-data-loss=data-db-5:unknown:"),
+        "{json:#}"
+    );
     for at in [0, 1] {
         played(&world, &[PRUNE, &[&accept(at)]].concat(), 0).await;
     }
@@ -313,5 +453,8 @@ async fn a_volume_that_is_ahead_stays_when_the_members_pass_its_seqno() {
         own.answer(request)
     })
     .await;
-    assert_eq!((run_quickly(&server, PRUNE).await.exit, deleted(&world)), (0, vec!["data-db-3".to_owned()]));
+    assert_eq!(
+        (run_quickly(&server, PRUNE).await.exit, deleted(&world)),
+        (0, vec!["data-db-3".to_owned()])
+    );
 }

@@ -9,8 +9,12 @@ use crate::support::world::client::{Reply, Then};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_person_types_statements_and_stops_one() {
     let world = replication();
-    world.lock().reply("SELECT\n1", Reply::rows(&["one"], &[&[Some("1")]]));
-    world.lock().reply("SELECT SLEEP(100)", Reply::then(Then::Runs));
+    world
+        .lock()
+        .reply("SELECT\n1", Reply::rows(&["one"], &[&[Some("1")]]));
+    world
+        .lock()
+        .reply("SELECT SLEEP(100)", Reply::then(Then::Runs));
     let server = world.serve().await;
     let (seen, exit) = tokio::task::spawn_blocking({
         let world = world.clone();
@@ -33,7 +37,10 @@ async fn a_person_types_statements_and_stops_one() {
             terminal.wait("is a command of the mariadb client");
             terminal.wait("db-0/shop> ");
             terminal.keys("SELECT SLEEP(100);\r");
-            while !asked(&world).iter().any(|(_, text)| text.starts_with("SELECT SLEEP")) {
+            while !asked(&world)
+                .iter()
+                .any(|(_, text)| text.starts_with("SELECT SLEEP"))
+            {
                 std::thread::sleep(Duration::from_millis(5));
             }
             terminal.keys("\x03");
@@ -55,14 +62,19 @@ async fn a_person_types_statements_and_stops_one() {
     .unwrap();
     assert_eq!(exit, 0);
     let texts: Vec<&str> = seen.iter().map(|(_, text)| text.as_str()).collect();
-    assert!(texts.contains(&"use shop") && texts.iter().all(|text| !text.contains("drop")), "{texts:?}");
+    assert!(
+        texts.contains(&"use shop") && texts.iter().all(|text| !text.contains("drop")),
+        "{texts:?}"
+    );
     assert_eq!(world.lock().killed.len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_connection_is_reported_and_made_again() {
     let world = replication();
-    world.lock().reply("SELECT lost", Reply::then(Then::ConnectionLost));
+    world
+        .lock()
+        .reply("SELECT lost", Reply::then(Then::ConnectionLost));
     let server = world.serve().await;
     let exit = tokio::task::spawn_blocking(move || {
         let mut terminal = Terminal::open(&server, &["sql", "db", "-n", "shop"]);
@@ -81,12 +93,17 @@ async fn a_lost_connection_is_reported_and_made_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_shot_is_stopped_by_ctrl_c_and_says_so() {
     let world = replication();
-    world.lock().reply("SELECT SLEEP(100)", Reply::then(Then::Runs));
+    world
+        .lock()
+        .reply("SELECT SLEEP(100)", Reply::then(Then::Runs));
     let server = world.serve().await;
     let exit = tokio::task::spawn_blocking({
         let world = world.clone();
         move || {
-            let mut terminal = Terminal::open(&server, &["sql", "db", "-n", "shop", "-e", "SELECT SLEEP(100)"]);
+            let mut terminal = Terminal::open(
+                &server,
+                &["sql", "db", "-n", "shop", "-e", "SELECT SLEEP(100)"],
+            );
             terminal.wait("on db-0");
             while asked(&world).is_empty() {
                 std::thread::sleep(Duration::from_millis(5));

@@ -43,33 +43,74 @@ impl Store {
             while let Ok((stream, _)) = listener.accept().await {
                 let shared = Arc::clone(&shared);
                 let answer = service_fn(move |request| answered(request, Arc::clone(&shared)));
-                tokio::spawn(hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), answer));
+                tokio::spawn(
+                    hyper::server::conn::http1::Builder::new()
+                        .serve_connection(TokioIo::new(stream), answer),
+                );
             }
         });
-        Self { url, objects, accepting }
+        Self {
+            url,
+            objects,
+            accepting,
+        }
     }
 
     pub fn env(&self) -> [(&'static str, &str); 3] {
-        [("AWS_ENDPOINT_URL", &self.url), ("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")]
+        [
+            ("AWS_ENDPOINT_URL", &self.url),
+            ("AWS_ACCESS_KEY_ID", "id"),
+            ("AWS_SECRET_ACCESS_KEY", "secret"),
+        ]
     }
 }
 
-async fn answered(request: http::Request<Incoming>, objects: Arc<Mutex<Objects>>) -> Result<Response<Full<Bytes>>, Infallible> {
+async fn answered(
+    request: http::Request<Incoming>,
+    objects: Arc<Mutex<Objects>>,
+) -> Result<Response<Full<Bytes>>, Infallible> {
     let (parts, body) = request.into_parts();
     let body = body.collect().await.unwrap().to_bytes().to_vec();
     let query: BTreeMap<String, String> =
-        form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes()).into_owned().collect();
-    let key = parts.uri.path().strip_prefix("/shop/").unwrap_or_default().to_owned();
-    let (status, text) = objects.lock().unwrap().answer(parts.method.as_str(), &key, &query, body);
-    let response = Response::builder().status(status).header(http::header::ETAG, "\"e\"");
+        form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
+            .into_owned()
+            .collect();
+    let key = parts
+        .uri
+        .path()
+        .strip_prefix("/shop/")
+        .unwrap_or_default()
+        .to_owned();
+    let (status, text) = objects
+        .lock()
+        .unwrap()
+        .answer(parts.method.as_str(), &key, &query, body);
+    let response = Response::builder()
+        .status(status)
+        .header(http::header::ETAG, "\"e\"");
     Ok(response.body(Full::new(text.into())).unwrap())
 }
 
 impl Objects {
-    fn answer(&mut self, method: &str, key: &str, query: &BTreeMap<String, String>, body: Vec<u8>) -> (StatusCode, Vec<u8>) {
-        assert!(query["X-Amz-Credential"].starts_with("id/") && query.contains_key("X-Amz-Signature"), "{query:?}");
-        if let Some(code) = self.refuses.filter(|_| method != "GET" && method != "HEAD" && method != "DELETE") {
-            return (StatusCode::FORBIDDEN, format!("<Error><Code>{code}</Code></Error>").into_bytes());
+    fn answer(
+        &mut self,
+        method: &str,
+        key: &str,
+        query: &BTreeMap<String, String>,
+        body: Vec<u8>,
+    ) -> (StatusCode, Vec<u8>) {
+        assert!(
+            query["X-Amz-Credential"].starts_with("id/") && query.contains_key("X-Amz-Signature"),
+            "{query:?}"
+        );
+        if let Some(code) = self
+            .refuses
+            .filter(|_| method != "GET" && method != "HEAD" && method != "DELETE")
+        {
+            return (
+                StatusCode::FORBIDDEN,
+                format!("<Error><Code>{code}</Code></Error>").into_bytes(),
+            );
         }
         let has = |name: &str| query.contains_key(name);
         match method {
@@ -101,18 +142,41 @@ impl Objects {
                 let object = |(key, bytes): (&String, &Vec<u8>)| {
                     let size = bytes.len();
                     let encoded = || form_urlencoded::byte_serialize(key.as_bytes()).collect();
-                    let key: String = if has("encoding-type") { encoded() } else { key.clone() };
+                    let key: String = if has("encoding-type") {
+                        encoded()
+                    } else {
+                        key.clone()
+                    };
                     format!(
                         "<Contents><Key>{key}</Key><LastModified>2026-01-02T04:00:00.000Z</LastModified><ETag>e</ETag><Size>{size}</Size>\
                          <StorageClass>STANDARD</StorageClass></Contents>"
                     )
                 };
-                let listed: String = self.kept.iter().filter(|(key, _)| key.starts_with(&query["prefix"])).map(object).collect();
-                (StatusCode::OK, format!("<ListBucketResult>{listed}<MaxKeys>1000</MaxKeys></ListBucketResult>").into_bytes())
+                let listed: String = self
+                    .kept
+                    .iter()
+                    .filter(|(key, _)| key.starts_with(&query["prefix"]))
+                    .map(object)
+                    .collect();
+                (
+                    StatusCode::OK,
+                    format!("<ListBucketResult>{listed}<MaxKeys>1000</MaxKeys></ListBucketResult>")
+                        .into_bytes(),
+                )
             }
-            _ => self.kept.get(key).map_or((StatusCode::NOT_FOUND, Vec::new()), |bytes| {
-                (StatusCode::OK, if method == "HEAD" { Vec::new() } else { bytes.clone() })
-            }),
+            _ => self
+                .kept
+                .get(key)
+                .map_or((StatusCode::NOT_FOUND, Vec::new()), |bytes| {
+                    (
+                        StatusCode::OK,
+                        if method == "HEAD" {
+                            Vec::new()
+                        } else {
+                            bytes.clone()
+                        },
+                    )
+                }),
         }
     }
 }

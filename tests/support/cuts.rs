@@ -8,7 +8,10 @@ pub fn points(all: usize) -> Vec<usize> {
     if is_exhaustive() {
         return (1..=all).collect();
     }
-    let mut few: Vec<usize> = [1, 3, 5].into_iter().map(|sixth| (all * sixth).div_ceil(6)).collect();
+    let mut few: Vec<usize> = [1, 3, 5]
+        .into_iter()
+        .map(|sixth| (all * sixth).div_ceil(6))
+        .collect();
     few.dedup();
     few
 }

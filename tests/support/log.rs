@@ -23,7 +23,11 @@ impl Log {
     /// Records a request; returns its index.
     pub fn asked(&self, request: &Request) -> usize {
         let mut entries = self.0.lock().unwrap();
-        entries.push(Entry { line: line(request), asked: Instant::now(), answered: None });
+        entries.push(Entry {
+            line: line(request),
+            asked: Instant::now(),
+            answered: None,
+        });
         entries.len() - 1
     }
 
@@ -38,7 +42,8 @@ impl Log {
         let mut rounds: Vec<Vec<String>> = Vec::new();
         let mut first_answer: Option<Instant> = None;
         for entry in entries.iter() {
-            let next = rounds.is_empty() || first_answer.is_some_and(|answer| entry.asked >= answer);
+            let next =
+                rounds.is_empty() || first_answer.is_some_and(|answer| entry.asked >= answer);
             if next {
                 rounds.push(Vec::new());
                 first_answer = None;
@@ -72,8 +77,12 @@ impl Log {
 /// `GET /path?a=b`, parameters decoded and sorted; what an exec runs in its own order, scripts cut short.
 fn line(request: &Request) -> String {
     let mut line = format!("{} {}", request.method, request.path);
-    let mut parameters: Vec<String> =
-        request.query.iter().filter(|(name, _)| name != "command").map(|(name, value)| format!("{name}={value}")).collect();
+    let mut parameters: Vec<String> = request
+        .query
+        .iter()
+        .filter(|(name, _)| name != "command")
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
     parameters.sort();
     if !parameters.is_empty() {
         write!(line, "?{}", parameters.join("&")).unwrap();
@@ -86,5 +95,9 @@ fn line(request: &Request) -> String {
 }
 
 fn short(word: &str) -> &str {
-    if word.len() > 40 || word.contains('\n') { "…" } else { word }
+    if word.len() > 40 || word.contains('\n') {
+        "…"
+    } else {
+        word
+    }
 }

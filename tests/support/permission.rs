@@ -16,7 +16,11 @@ pub struct Permission {
 impl Permission {
     /// `None`: discovery and the like, which every user may read.
     pub fn of(request: &Request) -> Option<Self> {
-        let parts: Vec<&str> = request.path.split('/').filter(|part| !part.is_empty()).collect();
+        let parts: Vec<&str> = request
+            .path
+            .split('/')
+            .filter(|part| !part.is_empty())
+            .collect();
         let (group, parts) = match parts.as_slice() {
             ["api", _, rest @ ..] if !rest.is_empty() => ("", rest),
             ["apis", group, _, rest @ ..] if !rest.is_empty() => (*group, rest),
@@ -32,7 +36,9 @@ impl Permission {
             [resource, _, part] => (format!("{resource}/{part}"), true),
             _ => return None,
         };
-        let watches = request.query("watch").is_some_and(|value| value != "false" && value != "0");
+        let watches = request
+            .query("watch")
+            .is_some_and(|value| value != "false" && value != "0");
         let verb = match request.method.as_str() {
             "POST" => "create",
             "PUT" => "update",
@@ -43,12 +49,26 @@ impl Permission {
             _ if named => "get",
             _ => "list",
         };
-        Some(Self { group: group.to_owned(), resource, verb, namespaced })
+        Some(Self {
+            group: group.to_owned(),
+            resource,
+            verb,
+            namespaced,
+        })
     }
 
     /// As the API server and this program name it: `list statefulsets.apps`.
     pub fn name(&self) -> String {
-        let Self { verb, resource, group, .. } = self;
-        if group.is_empty() { format!("{verb} {resource}") } else { format!("{verb} {resource}.{group}") }
+        let Self {
+            verb,
+            resource,
+            group,
+            ..
+        } = self;
+        if group.is_empty() {
+            format!("{verb} {resource}")
+        } else {
+            format!("{verb} {resource}.{group}")
+        }
     }
 }

@@ -21,23 +21,47 @@ pub struct Run {
 impl Run {
     /// Every run checks that `docs/commands.md` has its exit code.
     fn new(args: &[String], exit: u8, output: &Captured) -> Self {
-        let run = Self { exit, stdout: output.stdout(), stderr: output.stderr() };
+        let run = Self {
+            exit,
+            stdout: output.stdout(),
+            stderr: output.stderr(),
+        };
         let typed = std::iter::once("kubectl-mariadb").chain(args.iter().map(String::as_str));
-        let Ok(matches) = manual::command(80).try_get_matches_from(typed) else { return run };
-        let verbs = std::iter::successors(matches.subcommand(), |(_, matches)| matches.subcommand());
+        let Ok(matches) = manual::command(80).try_get_matches_from(typed) else {
+            return run;
+        };
+        let verbs =
+            std::iter::successors(matches.subcommand(), |(_, matches)| matches.subcommand());
         let command = verbs.map(|(name, _)| name).collect::<Vec<_>>().join(" ");
-        let page = manual::PAGES.iter().find(|page| page.command == command).unwrap_or_else(|| panic!("{command} has no page"));
-        let is_told = manual::ALWAYS.iter().chain(page.exits).any(|known| known.code() == exit);
-        assert!(is_told, "{command} ended with {exit}, which is not on its page\n{}{}", run.stdout, run.stderr);
+        let page = manual::PAGES
+            .iter()
+            .find(|page| page.command == command)
+            .unwrap_or_else(|| panic!("{command} has no page"));
+        let is_told = manual::ALWAYS
+            .iter()
+            .chain(page.exits)
+            .any(|known| known.code() == exit);
+        assert!(
+            is_told,
+            "{command} ended with {exit}, which is not on its page\n{}{}",
+            run.stdout, run.stderr
+        );
         run
     }
 
     /// For snapshots. The port of the fake API server is another one each time.
     pub fn text(&self, server: &Server) -> String {
-        let text = format!("exit {}\n--- stdout\n{}--- stderr\n{}", self.exit, self.stdout, self.stderr);
-        let text =
-            text.replace(&server.url(), "https://api.example").replace(&server.kubeconfig().display().to_string(), "KUBECONFIG");
-        text.lines().map(str::trim_end).collect::<Vec<_>>().join("\n")
+        let text = format!(
+            "exit {}\n--- stdout\n{}--- stderr\n{}",
+            self.exit, self.stdout, self.stderr
+        );
+        let text = text
+            .replace(&server.url(), "https://api.example")
+            .replace(&server.kubeconfig().display().to_string(), "KUBECONFIG");
+        text.lines()
+            .map(str::trim_end)
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 }
 
@@ -66,7 +90,11 @@ struct Pipe(Box<dyn Write + Send>, Arc<AtomicBool>);
 
 impl Write for Pipe {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.1.load(Ordering::SeqCst) { Err(io::ErrorKind::BrokenPipe.into()) } else { self.0.write(bytes) }
+        if self.1.load(Ordering::SeqCst) {
+            Err(io::ErrorKind::BrokenPipe.into())
+        } else {
+            self.0.write(bytes)
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -82,12 +110,25 @@ fn owned(args: &[&str]) -> Vec<String> {
 pub fn start(server: &Server, args: &[&str], terminal: bool) -> Running {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, output) = Process::captured(args.iter().copied(), now);
-    process.env.insert("KUBECONFIG".into(), server.kubeconfig().display().to_string());
+    process.env.insert(
+        "KUBECONFIG".into(),
+        server.kubeconfig().display().to_string(),
+    );
     // What is offered is the question here, not how fast.
-    process.env.insert("KUBECTL_MARIADB_COMPLETION_TIMEOUT".into(), "1m".into());
-    process.clock = Clock::Running { start: now, began: std::time::Instant::now() };
-    process.terminal =
-        Terminal { width: Some(80), height: Some(40), stdin_is: terminal, stdout_is: terminal, ..Terminal::default() };
+    process
+        .env
+        .insert("KUBECTL_MARIADB_COMPLETION_TIMEOUT".into(), "1m".into());
+    process.clock = Clock::Running {
+        start: now,
+        began: std::time::Instant::now(),
+    };
+    process.terminal = Terminal {
+        width: Some(80),
+        height: Some(40),
+        stdin_is: terminal,
+        stdout_is: terminal,
+        ..Terminal::default()
+    };
     let (keys, pressed) = mpsc::channel();
     process.stdin = Box::new(Keyboard(pressed));
     let closed = Arc::new(AtomicBool::new(false));
@@ -96,7 +137,13 @@ pub fn start(server: &Server, args: &[&str], terminal: bool) -> Running {
     let (ended, exit) = tokio::sync::oneshot::channel();
     // A detached thread: a failed test does not wait for it.
     std::thread::spawn(move || ended.send(kubectl_mariadb::run(process).code()));
-    Running { args: owned(args), exit, output, keys, closed }
+    Running {
+        args: owned(args),
+        exit,
+        output,
+        keys,
+        closed,
+    }
 }
 
 impl Running {
@@ -121,13 +168,24 @@ impl Running {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        panic!("the output lacks {words:?}:\n{}\n{}", self.output.stdout(), self.output.stderr());
+        panic!(
+            "the output lacks {words:?}:\n{}\n{}",
+            self.output.stdout(),
+            self.output.stderr()
+        );
     }
 
     pub async fn end(self) -> Run {
         let exit = tokio::time::timeout(Duration::from_secs(60), self.exit).await;
-        let exit =
-            exit.unwrap_or_else(|_| panic!("it does not end:\n{}\n{}", self.output.stdout(), self.output.stderr())).unwrap();
+        let exit = exit
+            .unwrap_or_else(|_| {
+                panic!(
+                    "it does not end:\n{}\n{}",
+                    self.output.stdout(),
+                    self.output.stderr()
+                )
+            })
+            .unwrap();
         Run::new(&self.args, exit, &self.output)
     }
 }
@@ -141,11 +199,16 @@ pub async fn run(server: &Server, args: &[&str]) -> Run {
 pub async fn run_with(server: &Server, args: &[&str], stdin: &str) -> Run {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, captured) = Process::captured(args.iter().copied(), now);
-    process.env.insert("KUBECONFIG".into(), server.kubeconfig().display().to_string());
+    process.env.insert(
+        "KUBECONFIG".into(),
+        server.kubeconfig().display().to_string(),
+    );
     process.terminal.width = Some(80);
     process.stdin = Box::new(std::io::Cursor::new(stdin.as_bytes().to_vec()));
     // The program has an event loop of its own.
-    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code()).await.unwrap();
+    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
+        .await
+        .unwrap();
     Run::new(&owned(args), exit, &captured)
 }
 
@@ -153,11 +216,22 @@ pub async fn run_with(server: &Server, args: &[&str], stdin: &str) -> Run {
 pub async fn run_at_terminal(server: &Server, args: &[&str], typed: &'static str) -> Run {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, captured) = Process::captured(args.iter().copied(), now);
-    process.env.insert("KUBECONFIG".into(), server.kubeconfig().display().to_string());
+    process.env.insert(
+        "KUBECONFIG".into(),
+        server.kubeconfig().display().to_string(),
+    );
     process.env.insert("NO_COLOR".into(), "1".into());
-    process.terminal = Terminal { stdin_is: true, stdout_is: true, stderr_is: true, width: Some(80), ..Terminal::default() };
+    process.terminal = Terminal {
+        stdin_is: true,
+        stdout_is: true,
+        stderr_is: true,
+        width: Some(80),
+        ..Terminal::default()
+    };
     process.stdin = Box::new(typed.as_bytes());
-    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code()).await.unwrap();
+    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
+        .await
+        .unwrap();
     Run::new(&owned(args), exit, &captured)
 }
 
@@ -185,10 +259,18 @@ pub async fn run_at(server: &Server, args: &[&str], pace: Pace) -> Run {
 pub async fn run_in(server: &Server, args: &[&str], pace: Pace, env: &[(&str, &str)]) -> Run {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, captured) = Process::captured(args.iter().copied(), now);
-    process.env.insert("KUBECONFIG".into(), server.kubeconfig().display().to_string());
-    process.env.extend(env.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
+    process.env.insert(
+        "KUBECONFIG".into(),
+        server.kubeconfig().display().to_string(),
+    );
+    process.env.extend(
+        env.iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
+    );
     process.terminal.width = Some(80);
     process.pace = pace;
-    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code()).await.unwrap();
+    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
+        .await
+        .unwrap();
     Run::new(&owned(args), exit, &captured)
 }

@@ -24,13 +24,20 @@ impl Proxy {
 
     async fn start(to: SocketAddr, socks: bool) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let proxy = Self { address: listener.local_addr().unwrap(), asked: Arc::default() };
+        let proxy = Self {
+            address: listener.local_addr().unwrap(),
+            asked: Arc::default(),
+        };
         let asked = Arc::clone(&proxy.asked);
         tokio::spawn(async move {
             while let Ok((mut client, _)) = listener.accept().await {
                 let asked = Arc::clone(&asked);
                 tokio::spawn(async move {
-                    let target = if socks { socks_target(&mut client).await } else { connect_target(&mut client).await };
+                    let target = if socks {
+                        socks_target(&mut client).await
+                    } else {
+                        connect_target(&mut client).await
+                    };
                     asked.lock().unwrap().push(target);
                     let mut server = TcpStream::connect(to).await.unwrap();
                     // Ends with an error when one side hangs up; both are then gone.
@@ -54,7 +61,12 @@ async fn connect_target(client: &mut TcpStream) -> String {
     }
     client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
     let head = String::from_utf8(head).unwrap();
-    head.strip_prefix("CONNECT ").unwrap().split(' ').next().unwrap().to_owned()
+    head.strip_prefix("CONNECT ")
+        .unwrap()
+        .split(' ')
+        .next()
+        .unwrap()
+        .to_owned()
 }
 
 async fn socks_target(client: &mut TcpStream) -> String {
@@ -69,6 +81,9 @@ async fn socks_target(client: &mut TcpStream) -> String {
     let mut name = vec![0; request[4].into()];
     client.read_exact(&mut name).await.unwrap();
     let port = client.read_u16().await.unwrap();
-    client.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await.unwrap();
+    client
+        .write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0])
+        .await
+        .unwrap();
     format!("{}:{port}", String::from_utf8(name).unwrap())
 }

@@ -42,16 +42,27 @@ pub struct Request {
 
 impl Request {
     pub fn query(&self, name: &str) -> Option<&str> {
-        self.query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+        self.query
+            .iter()
+            .find(|(key, _)| key == name)
+            .map(|(_, value)| value.as_str())
     }
 
     pub fn header(&self, name: &str) -> Vec<&str> {
-        self.headers.get_all(name).iter().map(|value| value.to_str().unwrap()).collect()
+        self.headers
+            .get_all(name)
+            .iter()
+            .map(|value| value.to_str().unwrap())
+            .collect()
     }
 
     /// What an exec is to run.
     pub fn argv(&self) -> Vec<&str> {
-        self.query.iter().filter(|(name, _)| name == "command").map(|(_, value)| value.as_str()).collect()
+        self.query
+            .iter()
+            .filter(|(name, _)| name == "command")
+            .map(|(_, value)| value.as_str())
+            .collect()
     }
 
     /// The pod an exec is for.
@@ -112,7 +123,10 @@ impl Builder {
         self
     }
 
-    pub async fn start(self, answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Server {
+    pub async fn start(
+        self,
+        answer: impl Fn(&Request) -> Answer + Send + Sync + 'static,
+    ) -> Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let inner = Arc::new(Inner {
@@ -124,8 +138,16 @@ impl Builder {
         });
         let acceptor = self.certificates.as_ref().map(Certificates::acceptor);
         let accepting = tokio::spawn(accept(listener, acceptor, Arc::clone(&inner)));
-        let certificate_authority = self.certificates.map(|certificates| certificates.authority_pem);
-        Server { address, inner, certificate_authority, dir: tempfile::tempdir().unwrap(), accepting }
+        let certificate_authority = self
+            .certificates
+            .map(|certificates| certificates.authority_pem);
+        Server {
+            address,
+            inner,
+            certificate_authority,
+            dir: tempfile::tempdir().unwrap(),
+            accepting,
+        }
     }
 }
 
@@ -153,7 +175,11 @@ struct Inner {
 
 impl Server {
     pub const fn builder() -> Builder {
-        Builder { delay: Duration::ZERO, protocol: Protocol::V5, certificates: None }
+        Builder {
+            delay: Duration::ZERO,
+            protocol: Protocol::V5,
+            certificates: None,
+        }
     }
 
     pub async fn start(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
@@ -161,7 +187,11 @@ impl Server {
     }
 
     pub fn url(&self) -> String {
-        let scheme = if self.certificate_authority.is_some() { "https" } else { "http" };
+        let scheme = if self.certificate_authority.is_some() {
+            "https"
+        } else {
+            "http"
+        };
         format!("{scheme}://{}", self.address)
     }
 
@@ -171,7 +201,10 @@ impl Server {
 
     /// A connection to it, as the kubeconfig and these settings say.
     pub async fn api_with(&self, flags: impl FnOnce(&mut ConnectionFlags)) -> Api {
-        let mut settings = ConnectionFlags { kubeconfig: Some(self.kubeconfig()), ..ConnectionFlags::default() };
+        let mut settings = ConnectionFlags {
+            kubeconfig: Some(self.kubeconfig()),
+            ..ConnectionFlags::default()
+        };
         flags(&mut settings);
         connect(&settings, &BTreeMap::new(), None).await.unwrap()
     }
@@ -221,7 +254,9 @@ pub fn base64_of(text: &str) -> String {
 
 async fn accept(listener: TcpListener, acceptor: Option<TlsAcceptor>, inner: Arc<Inner>) {
     loop {
-        let Ok((stream, _)) = listener.accept().await else { return };
+        let Ok((stream, _)) = listener.accept().await else {
+            return;
+        };
         stream.set_nodelay(true).unwrap();
         inner.connections.fetch_add(1, Ordering::SeqCst);
         let (inner, acceptor) = (Arc::clone(&inner), acceptor.clone());
@@ -245,7 +280,10 @@ async fn serve(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, inn
         async move { Ok::<_, Infallible>(inner.respond(request).await) }
     });
     // Ends with an error when the test cuts a response short.
-    let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).with_upgrades().await;
+    let _ = hyper::server::conn::http1::Builder::new()
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades()
+        .await;
 }
 
 type Body = BoxBody<Bytes, std::io::Error>;
@@ -253,11 +291,18 @@ type Body = BoxBody<Bytes, std::io::Error>;
 impl Inner {
     async fn respond(&self, mut request: hyper::Request<Incoming>) -> hyper::Response<Body> {
         // The request itself is kept whole: an exec upgrades it.
-        let body = request.body_mut().collect().await.map(|body| body.to_bytes().to_vec()).unwrap_or_default();
+        let body = request
+            .body_mut()
+            .collect()
+            .await
+            .map(|body| body.to_bytes().to_vec())
+            .unwrap_or_default();
         let seen = Request {
             method: request.method().to_string(),
             path: request.uri().path().to_owned(),
-            query: form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes()).into_owned().collect(),
+            query: form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes())
+                .into_owned()
+                .collect(),
             headers: request.headers().clone(),
             body,
         };
@@ -270,9 +315,15 @@ impl Inner {
         self.log.answered(place);
         match answer {
             Answer::Json(value) => response(200, "application/json", value.to_string()),
-            Answer::Error(code, message) => response(code, "application/json", status(code, &message).to_string()),
+            Answer::Error(code, message) => {
+                response(code, "application/json", status(code, &message).to_string())
+            }
             Answer::Later(code, seconds) => {
-                let mut answer = response(code, "text/plain", "Too many requests, please try again later.".to_owned());
+                let mut answer = response(
+                    code,
+                    "text/plain",
+                    "Too many requests, please try again later.".to_owned(),
+                );
                 answer.headers_mut().insert("retry-after", seconds.into());
                 answer
             }
@@ -286,20 +337,37 @@ impl Inner {
 }
 
 pub fn response(code: u16, kind: &str, text: String) -> hyper::Response<Body> {
-    let body = Full::new(Bytes::from(text)).map_err(|never| match never {}).boxed();
-    hyper::Response::builder().status(code).header("content-type", kind).body(body).unwrap()
+    let body = Full::new(Bytes::from(text))
+        .map_err(|never| match never {})
+        .boxed();
+    hyper::Response::builder()
+        .status(code)
+        .header("content-type", kind)
+        .body(body)
+        .unwrap()
 }
 
 fn streamed(pieces: tokio::sync::mpsc::Receiver<std::io::Result<Bytes>>) -> hyper::Response<Body> {
-    let pieces = stream::unfold(pieces, |mut pieces| async { Some((pieces.recv().await?, pieces)) });
+    let pieces = stream::unfold(pieces, |mut pieces| async {
+        Some((pieces.recv().await?, pieces))
+    });
     let frames = futures::StreamExt::map(pieces, |piece| piece.map(Frame::data));
-    hyper::Response::builder().header("content-type", "application/json").body(StreamBody::new(frames).boxed()).unwrap()
+    hyper::Response::builder()
+        .header("content-type", "application/json")
+        .body(StreamBody::new(frames).boxed())
+        .unwrap()
 }
 
 fn cut(start: &'static str) -> hyper::Response<Body> {
-    let frames = [Ok(Frame::data(Bytes::from_static(start.as_bytes()))), Err(std::io::Error::other("cut"))];
+    let frames = [
+        Ok(Frame::data(Bytes::from_static(start.as_bytes()))),
+        Err(std::io::Error::other("cut")),
+    ];
     let body = StreamBody::new(stream::iter(frames)).boxed();
-    hyper::Response::builder().header("content-length", start.len() + 1000).body(body).unwrap()
+    hyper::Response::builder()
+        .header("content-length", start.len() + 1000)
+        .body(body)
+        .unwrap()
 }
 
 fn status(code: u16, message: &str) -> Value {

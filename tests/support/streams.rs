@@ -37,7 +37,9 @@ impl Protocol {
 pub type ExecHandler = Box<dyn FnOnce(Exec) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>;
 
 impl Answer {
-    pub fn exec<F: Future<Output = ()> + Send + 'static>(handler: impl FnOnce(Exec) -> F + Send + 'static) -> Self {
+    pub fn exec<F: Future<Output = ()> + Send + 'static>(
+        handler: impl FnOnce(Exec) -> F + Send + 'static,
+    ) -> Self {
         Self::Exec(Box::new(move |exec| Box::pin(handler(exec))))
     }
 }
@@ -55,7 +57,9 @@ impl Exec {
     pub async fn stdin(&mut self) -> Option<Vec<u8>> {
         loop {
             match self.socket.next().await? {
-                Ok(Message::Binary(frame)) if frame.first() == Some(&0) => return Some(frame[1..].to_vec()),
+                Ok(Message::Binary(frame)) if frame.first() == Some(&0) => {
+                    return Some(frame[1..].to_vec());
+                }
                 Ok(Message::Binary(frame)) if frame[..] == [255, 0] => {
                     assert_eq!(self.protocol, Protocol::V5, "v4 cannot end stdin");
                     return None;
@@ -77,7 +81,11 @@ impl Exec {
 
     /// What has arrived of stdin, or arrives next; `None`: its end.
     pub async fn rest(&mut self) -> Option<Vec<u8>> {
-        if self.stdin.is_empty() { self.stdin().await } else { Some(std::mem::take(&mut self.stdin).into()) }
+        if self.stdin.is_empty() {
+            self.stdin().await
+        } else {
+            Some(std::mem::take(&mut self.stdin).into())
+        }
     }
 
     /// One line of stdin without its end; `None`: stdin ended before.
@@ -155,17 +163,25 @@ impl Exec {
     /// The connection is reset.
     pub fn reset(self) {
         let upgraded = self.socket.into_inner().into_inner();
-        let parts = upgraded.downcast::<TokioIo<TcpStream>>().expect("a reset is for plain HTTP");
+        let parts = upgraded
+            .downcast::<TokioIo<TcpStream>>()
+            .expect("a reset is for plain HTTP");
         parts.io.into_inner().set_zero_linger().unwrap();
     }
 
     /// A text frame, which no API server sends.
     pub async fn text(&mut self, text: &str) {
-        self.socket.send(Message::text(text.to_owned())).await.unwrap();
+        self.socket
+            .send(Message::text(text.to_owned()))
+            .await
+            .unwrap();
     }
 
     pub async fn ping(&mut self) {
-        self.socket.send(Message::Ping(Bytes::from_static(b"there?"))).await.unwrap();
+        self.socket
+            .send(Message::Ping(Bytes::from_static(b"there?")))
+            .await
+            .unwrap();
     }
 
     /// Sends nothing until the client closes the connection.
@@ -182,17 +198,33 @@ pub fn upgrade(
     handler: ExecHandler,
 ) -> hyper::Response<BoxBody<Bytes, std::io::Error>> {
     let offered = seen.header("sec-websocket-protocol").join(",");
-    let offers = |protocol: Protocol| offered.split(',').any(|name| name.trim() == protocol.name());
-    let protocol = if newest == Protocol::V5 && offers(Protocol::V5) { Protocol::V5 } else { Protocol::V4 };
+    let offers = |protocol: Protocol| {
+        offered
+            .split(',')
+            .any(|name| name.trim() == protocol.name())
+    };
+    let protocol = if newest == Protocol::V5 && offers(Protocol::V5) {
+        Protocol::V5
+    } else {
+        Protocol::V4
+    };
     if !offers(protocol) {
         return response(400, "text/plain", "no common protocol".to_owned());
     }
     let argv = seen.argv().into_iter().map(str::to_owned).collect();
     let key = seen.header("sec-websocket-key")[0].to_owned();
     tokio::spawn(async move {
-        let Ok(upgraded) = hyper::upgrade::on(&mut request).await else { return };
-        let socket = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
-        let mut exec = Exec { argv, protocol, socket, stdin: VecDeque::new() };
+        let Ok(upgraded) = hyper::upgrade::on(&mut request).await else {
+            return;
+        };
+        let socket =
+            WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
+        let mut exec = Exec {
+            argv,
+            protocol,
+            socket,
+            stdin: VecDeque::new(),
+        };
         for stream in [0, 1, 2, 3] {
             // As the API server does.
             exec.frame(stream, b"").await;
@@ -204,7 +236,10 @@ pub fn upgrade(
     headers.remove("content-type");
     headers.insert("connection", "Upgrade".parse().unwrap());
     headers.insert("upgrade", "websocket".parse().unwrap());
-    headers.insert("sec-websocket-accept", derive_accept_key(key.as_bytes()).parse().unwrap());
+    headers.insert(
+        "sec-websocket-accept",
+        derive_accept_key(key.as_bytes()).parse().unwrap(),
+    );
     headers.insert("sec-websocket-protocol", protocol.name().parse().unwrap());
     response
 }

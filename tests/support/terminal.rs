@@ -55,7 +55,14 @@ impl Terminal {
             }
         });
         let emulator = vt100::Parser::new(some(24), some(80), 0);
-        Self { child, keys, master: pair.master, bytes, emulator, text: String::new() }
+        Self {
+            child,
+            keys,
+            master: pair.master,
+            bytes,
+            emulator,
+            text: String::new(),
+        }
     }
 
     /// Waits until `wanted` comes, and forgets everything up to there.
@@ -75,7 +82,11 @@ impl Terminal {
         let until = Instant::now() + PATIENCE;
         while !is(self.screen()) {
             let more = self.more(until);
-            assert!(more, "never {what}; the screen:\n{}", self.screen().contents());
+            assert!(
+                more,
+                "never {what}; the screen:\n{}",
+                self.screen().contents()
+            );
         }
     }
 
@@ -90,7 +101,12 @@ impl Terminal {
 
     /// `false`: nothing came until then, or it has ended.
     fn more(&mut self, until: Instant) -> bool {
-        let Ok(bytes) = self.bytes.recv_timeout(until.saturating_duration_since(Instant::now())) else { return false };
+        let Ok(bytes) = self
+            .bytes
+            .recv_timeout(until.saturating_duration_since(Instant::now()))
+        else {
+            return false;
+        };
         self.emulator.process(&bytes);
         self.text.push_str(&String::from_utf8_lossy(&bytes));
         true
@@ -104,7 +120,9 @@ impl Terminal {
     /// Resizes the window; the kernel notifies the program that runs in it.
     pub fn resize(&mut self, rows: u16, columns: u16) {
         self.master.resize(size(rows, columns)).unwrap();
-        self.emulator.screen_mut().set_size(some(rows), some(columns));
+        self.emulator
+            .screen_mut()
+            .set_size(some(rows), some(columns));
     }
 
     /// Waits for the end, and gives the exit code.
@@ -116,7 +134,12 @@ impl Terminal {
 }
 
 const fn size(rows: u16, cols: u16) -> PtySize {
-    PtySize { rows, cols, pixel_width: 0, pixel_height: 0 }
+    PtySize {
+        rows,
+        cols,
+        pixel_width: 0,
+        pixel_height: 0,
+    }
 }
 
 fn some(count: u16) -> NonZero<u16> {

@@ -16,20 +16,33 @@ pub struct Certificates {
 
 impl Certificates {
     /// For a server that is known by `name` (a DNS name or an address).
-    #[allow(deprecated, reason = "the plugin is built with ring, and another provider would be a second build")]
+    #[allow(
+        deprecated,
+        reason = "the plugin is built with ring, and another provider would be a second build"
+    )]
     pub fn for_name(name: &str) -> Self {
         let mut authority = CertificateParams::default();
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+        let authority =
+            CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
         let key = KeyPair::generate().unwrap();
-        let certificate = CertificateParams::new([name.to_owned()]).unwrap().signed_by(&key, &authority).unwrap();
+        let certificate = CertificateParams::new([name.to_owned()])
+            .unwrap()
+            .signed_by(&key, &authority)
+            .unwrap();
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![certificate.der().clone()], PrivateKeyDer::Pkcs8(key.serialize_der().into()))
+            .with_single_cert(
+                vec![certificate.der().clone()],
+                PrivateKeyDer::Pkcs8(key.serialize_der().into()),
+            )
             .unwrap();
-        Self { authority_pem: authority.pem(), config: Arc::new(config) }
+        Self {
+            authority_pem: authority.pem(),
+            config: Arc::new(config),
+        }
     }
 
     pub fn acceptor(&self) -> TlsAcceptor {

@@ -17,7 +17,9 @@ use crate::support::world::{ExecState, Shared};
 async fn sit_down(person: impl FnOnce(Shared, Server) + Send + 'static) {
     let world = galera();
     let server = world.serve().await;
-    tokio::task::spawn_blocking(move || person(world, server)).await.unwrap();
+    tokio::task::spawn_blocking(move || person(world, server))
+        .await
+        .unwrap();
 }
 
 /// The program's own screen, without a cursor.
@@ -50,18 +52,33 @@ async fn changes_are_drawn_in_place_and_q_leaves_the_last_state() {
     sit_down(|world, server| {
         let mut terminal = Terminal::open(&server, &["status", "db", "-n", "shop", "-w"]);
         terminal.resize(50, 80);
-        terminal.until("healthy", |screen| is_live(screen) && shows(screen, "Healthy") && shows(screen, "q: end"));
+        terminal.until("healthy", |screen| {
+            is_live(screen) && shows(screen, "Healthy") && shows(screen, "q: end")
+        });
         terminal.take_text();
         world.lock().cluster("db").as_galera().disconnect(2);
         // A check may have read some of the members before the change and the others after it.
-        terminal.until("degraded", |screen| shows(screen, "Degraded: 2 of 3 members Synced") && shows(screen, "MDB212"));
-        assert!(!shows(terminal.screen(), "Healthy:"), "{}", terminal.screen().contents());
+        terminal.until("degraded", |screen| {
+            shows(screen, "Degraded: 2 of 3 members Synced") && shows(screen, "MDB212")
+        });
+        assert!(
+            !shows(terminal.screen(), "Healthy:"),
+            "{}",
+            terminal.screen().contents()
+        );
         let drawn = terminal.take_text();
-        assert!(!drawn.contains("\x1b[2J") && !drawn.contains("\x1b[?1049"), "it began anew: {drawn:?}");
+        assert!(
+            !drawn.contains("\x1b[2J") && !drawn.contains("\x1b[?1049"),
+            "it began anew: {drawn:?}"
+        );
         terminal.keys("q");
         assert_eq!(terminal.exit(), 3);
         assert!(is_given_back(terminal.screen()));
-        assert!(shows(terminal.screen(), "Degraded: 2 of 3 members Synced"), "{}", terminal.screen().contents());
+        assert!(
+            shows(terminal.screen(), "Degraded: 2 of 3 members Synced"),
+            "{}",
+            terminal.screen().contents()
+        );
     })
     .await;
 }
@@ -71,12 +88,24 @@ async fn ctrl_c_gives_the_terminal_back_and_ends_with_130() {
     sit_down(|_world, server| {
         let mut terminal = shell(&server.kubeconfig());
         terminal.keys(&watch());
-        terminal.until("healthy", |screen| is_live(screen) && shows(screen, "q: end"));
+        terminal.until("healthy", |screen| {
+            is_live(screen) && shows(screen, "q: end")
+        });
         // Keys are not echoed into the screen.
         terminal.keys("xyz\x03");
-        terminal.until("back", |screen| is_given_back(screen) && screen.contents().trim_end().ends_with("prompt>"));
-        assert!(shows(terminal.screen(), "Healthy: 3 of 3 members Synced"), "{}", terminal.screen().contents());
-        assert!(!shows(terminal.screen(), "xyz"), "{}", terminal.screen().contents());
+        terminal.until("back", |screen| {
+            is_given_back(screen) && screen.contents().trim_end().ends_with("prompt>")
+        });
+        assert!(
+            shows(terminal.screen(), "Healthy: 3 of 3 members Synced"),
+            "{}",
+            terminal.screen().contents()
+        );
+        assert!(
+            !shows(terminal.screen(), "xyz"),
+            "{}",
+            terminal.screen().contents()
+        );
         terminal.take_text();
         terminal.keys("echo exit code $?\r");
         // What is typed is shown again, and a whole line is read.
@@ -90,7 +119,10 @@ async fn ctrl_c_gives_the_terminal_back_and_ends_with_130() {
 async fn before_anything_was_seen_nothing_is_claimed() {
     sit_down(|world, server| {
         world.lock().cluster("db").member(1).exec = ExecState::Hangs;
-        let mut terminal = Terminal::open(&server, &["status", "db", "-n", "shop", "-w", "--pod-timeout=1s"]);
+        let mut terminal = Terminal::open(
+            &server,
+            &["status", "db", "-n", "shop", "-w", "--pod-timeout=1s"],
+        );
         while world.samples() == 0 {
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -126,20 +158,28 @@ async fn what_has_changed_is_wrapped_and_not_cut() {
 async fn another_size_draws_all_of_it_anew() {
     sit_down(|_world, server| {
         let mut terminal = Terminal::open(&server, &["status", "db", "-n", "shop", "-w"]);
-        terminal.until("healthy", |screen| is_live(screen) && shows(screen, "q: end"));
+        terminal.until("healthy", |screen| {
+            is_live(screen) && shows(screen, "q: end")
+        });
         terminal.take_text();
         terminal.resize(30, 60);
         terminal.wait("\x1b[2J");
         terminal.until("drawn again", |screen| shows(screen, "q: end"));
         for words in ["Healthy", "POD", "db-0", "db-1", "db-2"] {
-            assert!(shows(terminal.screen(), words), "{words}:\n{}", terminal.screen().contents());
+            assert!(
+                shows(terminal.screen(), words),
+                "{words}:\n{}",
+                terminal.screen().contents()
+            );
         }
         // Lines are cut and not wrapped on that screen: none may need it.
         let lines: Vec<String> = terminal.take_text().split("\x1b[2K").map(plain).collect();
         let widest = lines.iter().map(|line| line.chars().count()).max();
         assert!(lines.len() > 5 && widest <= Some(60), "{lines:#?}");
         terminal.resize(6, 60);
-        terminal.until("what fits", |screen| shows(screen, "more lines") && shows(screen, "q: end"));
+        terminal.until("what fits", |screen| {
+            shows(screen, "more lines") && shows(screen, "q: end")
+        });
         terminal.keys("q");
         assert_eq!(terminal.exit(), 0);
     })
@@ -148,7 +188,11 @@ async fn another_size_draws_all_of_it_anew() {
 
 /// Up to the next control sequence that moves the cursor.
 fn plain(line: &str) -> String {
-    line.split('\x1b').next().unwrap_or_default().trim_end().to_owned()
+    line.split('\x1b')
+        .next()
+        .unwrap_or_default()
+        .trim_end()
+        .to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -156,11 +200,17 @@ async fn ctrl_z_gives_the_terminal_back_until_fg() {
     sit_down(|world, server| {
         let mut terminal = shell(&server.kubeconfig());
         terminal.keys(&watch());
-        terminal.until("healthy", |screen| is_live(screen) && shows(screen, "q: end"));
+        terminal.until("healthy", |screen| {
+            is_live(screen) && shows(screen, "q: end")
+        });
         terminal.take_text();
         terminal.keys("\x1a");
         terminal.wait("prompt> ");
-        assert!(is_given_back(terminal.screen()), "{}", terminal.screen().contents());
+        assert!(
+            is_given_back(terminal.screen()),
+            "{}",
+            terminal.screen().contents()
+        );
         terminal.keys("echo typed\r");
         terminal.wait("echo typed");
         terminal.wait("typed\r\n");
@@ -168,10 +218,16 @@ async fn ctrl_z_gives_the_terminal_back_until_fg() {
         terminal.keys("fg\r");
         // A check may have read some of the members before the change and the others after it.
         let is_degraded = |screen: &vt100::Screen| {
-            is_live(screen) && shows(screen, "Degraded: 2 of 3 members Synced") && shows(screen, "q: end")
+            is_live(screen)
+                && shows(screen, "Degraded: 2 of 3 members Synced")
+                && shows(screen, "q: end")
         };
         terminal.until("the screen again", is_degraded);
-        assert!(!shows(terminal.screen(), "typed"), "{}", terminal.screen().contents());
+        assert!(
+            !shows(terminal.screen(), "typed"),
+            "{}",
+            terminal.screen().contents()
+        );
         // Once more, and keys are still read one by one.
         terminal.take_text();
         terminal.keys("\x1a");
@@ -199,13 +255,26 @@ fn a_panic_gives_the_terminal_back_and_stays_readable() {
         print!("{}", Live::default().show("Healthy", None));
         panic!("a bug");
     }
-    let (program, test) = (std::env::current_exe().unwrap(), std::thread::current().name().unwrap().to_owned());
+    let (program, test) = (
+        std::env::current_exe().unwrap(),
+        std::thread::current().name().unwrap().to_owned(),
+    );
     let mut terminal = shell(Path::new("/dev/null"));
-    terminal.keys(&format!("PANICS=1 {} --nocapture {test}; echo exit $?\r", program.display()));
+    terminal.keys(&format!(
+        "PANICS=1 {} --nocapture {test}; echo exit $?\r",
+        program.display()
+    ));
     terminal.until("ended", |screen| shows(screen, "exit 101"));
-    assert!(terminal.take_text().contains("Healthy"), "there was no live screen");
+    assert!(
+        terminal.take_text().contains("Healthy"),
+        "there was no live screen"
+    );
     let screen = terminal.screen();
-    assert!(is_given_back(screen) && shows(screen, "a bug") && shows(screen, "operation list"), "{}", screen.contents());
+    assert!(
+        is_given_back(screen) && shows(screen, "a bug") && shows(screen, "operation list"),
+        "{}",
+        screen.contents()
+    );
     terminal.keys("typed");
     terminal.until("echoing keys", |screen| shows(screen, "typed"));
 }

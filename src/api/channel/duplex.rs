@@ -22,7 +22,11 @@ pub(in crate::api) struct Duplex {
 
 impl Duplex {
     pub(in crate::api) fn new(channel: ExecChannel) -> Self {
-        Self { channel, outbox: VecDeque::new(), unflushed: false }
+        Self {
+            channel,
+            outbox: VecDeque::new(),
+            unflushed: false,
+        }
     }
 
     /// Sends `bytes` as stdin while the caller waits in [`Self::next`].
@@ -32,7 +36,11 @@ impl Duplex {
 
     /// Ends stdin, if the protocol supports that.
     pub(in crate::api) fn end_stdin(&mut self) {
-        self.outbox.extend(self.channel.can_end_stdin.then(|| Message::binary(vec![CLOSE, STDIN])));
+        self.outbox.extend(
+            self.channel
+                .can_end_stdin
+                .then(|| Message::binary(vec![CLOSE, STDIN])),
+        );
     }
 
     /// The next part of the output. `Err`: how the connection ended. Cancelling the call loses nothing.
@@ -56,14 +64,19 @@ impl Duplex {
                 Poll::Pending if self.outbox.is_empty() && !self.unflushed => Poll::Ready(None),
                 Poll::Pending => Poll::Pending,
             });
-            let Some(message) = message.await else { return Ok(None) };
+            let Some(message) = message.await else {
+                return Ok(None);
+            };
             if let Some(arrival) = understood(message)? {
                 return Ok(Some(arrival));
             }
         }
     }
 
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<Message, tokio_tungstenite::tungstenite::Error>>> {
+    fn poll(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Message, tokio_tungstenite::tungstenite::Error>>> {
         let socket = &mut self.channel.socket;
         while !self.outbox.is_empty() {
             match socket.poll_ready_unpin(context) {
@@ -71,7 +84,10 @@ impl Duplex {
                 // If sending fails, the reading side may still receive the reason.
                 Poll::Ready(Err(_)) => self.outbox.clear(),
                 Poll::Ready(Ok(())) => {
-                    let sent = self.outbox.pop_front().map(|message| socket.start_send_unpin(message));
+                    let sent = self
+                        .outbox
+                        .pop_front()
+                        .map(|message| socket.start_send_unpin(message));
                     self.unflushed = sent.is_some_and(|sent| sent.is_ok());
                 }
             }

@@ -26,7 +26,11 @@ pub(in crate::api) struct MariaDb {
 
 impl MariaDb {
     pub(in crate::api) fn into_model(self, group: model::ApiGroup) -> model::OperatorView {
-        let Self { metadata, spec, status } = self;
+        let Self {
+            metadata,
+            spec,
+            status,
+        } = self;
         model::OperatorView {
             group,
             name: metadata.name,
@@ -51,8 +55,13 @@ fn read_spec(spec: &Value) -> model::OperatorSpec {
     };
     let block = spec.pointer(block).unwrap_or(&Value::Null);
     // Up to v0.0.25 an object with repository and tag.
-    let image =
-        text(spec, "/image").or_else(|| Some(format!("{}:{}", text(spec, "/image/repository")?, text(spec, "/image/tag")?)));
+    let image = text(spec, "/image").or_else(|| {
+        Some(format!(
+            "{}:{}",
+            text(spec, "/image/repository")?,
+            text(spec, "/image/tag")?
+        ))
+    });
     model::OperatorSpec {
         image,
         // The API server adds the default to every object.
@@ -62,13 +71,18 @@ fn read_spec(spec: &Value) -> model::OperatorSpec {
         partition: number(spec, "/updateStrategy/rollingUpdate/partition"),
         mode,
         primary_index: number(block, "/primary/podIndex").map(Ordinal),
-        auto_failover: switch(block, "/primary/autoFailover").or_else(|| switch(block, "/primary/automaticFailover")),
+        auto_failover: switch(block, "/primary/autoFailover")
+            .or_else(|| switch(block, "/primary/automaticFailover")),
         recovery_enabled: switch(block, "/recovery/enabled"),
         force_bootstrap_in: text(block, "/recovery/forceClusterBootstrapInPod"),
         min_cluster_size: block.pointer("/recovery/minClusterSize").and_then(words),
         max_scale: text(spec, "/maxScaleRef/name"),
-        data_plane_image: text(block, "/agent/image").or_else(|| text(block, "/initContainer/image")),
-        seeds_from: text(block, "/replica/bootstrapFrom/physicalBackupTemplateRef/name"),
+        data_plane_image: text(block, "/agent/image")
+            .or_else(|| text(block, "/initContainer/image")),
+        seeds_from: text(
+            block,
+            "/replica/bootstrapFrom/physicalBackupTemplateRef/name",
+        ),
         recovers_replicas: switch(block, "/replica/recovery/enabled").unwrap_or(false),
         maintenance: spec.pointer("/maintenance").and_then(read_maintenance),
     }
@@ -84,7 +98,9 @@ fn read_maintenance(mode: &Value) -> Option<model::Maintenance> {
 }
 
 fn read_status(status: &Value) -> model::MariaDbStatus {
-    let roles = status.pointer("/replication/roles").or_else(|| status.pointer("/replicationStatus"));
+    let roles = status
+        .pointer("/replication/roles")
+        .or_else(|| status.pointer("/replicationStatus"));
     model::MariaDbStatus {
         conditions: conditions(status),
         current_primary: text(status, "/currentPrimary"),
@@ -100,7 +116,10 @@ fn read_status(status: &Value) -> model::MariaDbStatus {
 fn read_recovery(recovery: &Value) -> model::GaleraRecovery {
     let state = |entry: &Value| {
         let safe_to_bootstrap = switch(entry, "/safeToBootstrap")?;
-        Some(model::RecordedState { position: position(entry)?, safe_to_bootstrap })
+        Some(model::RecordedState {
+            position: position(entry)?,
+            safe_to_bootstrap,
+        })
     };
     model::GaleraRecovery {
         states: entries(recovery.pointer("/state"), state),
@@ -114,12 +133,26 @@ fn read_recovery(recovery: &Value) -> model::GaleraRecovery {
 fn position(entry: &Value) -> Option<Position> {
     let uuid: Uuid = text(entry, "/uuid")?.parse().ok()?;
     let seqno = entry.pointer("/seqno")?.as_i64()?;
-    Some(Position { uuid, seqno: u64::try_from(seqno).ok(), gtid: None })
+    Some(Position {
+        uuid,
+        seqno: u64::try_from(seqno).ok(),
+        gtid: None,
+    })
 }
 
 fn conditions(status: &Value) -> Vec<model::Condition> {
-    let read = |condition: &Value| Condition::deserialize(condition).ok().map(Condition::into_operator);
-    status.pointer("/conditions").and_then(Value::as_array).into_iter().flatten().filter_map(read).collect()
+    let read = |condition: &Value| {
+        Condition::deserialize(condition)
+            .ok()
+            .map(Condition::into_operator)
+    };
+    status
+        .pointer("/conditions")
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .filter_map(read)
+        .collect()
 }
 
 impl Condition {
@@ -129,8 +162,20 @@ impl Condition {
             "False" => Some(false),
             _ => None,
         };
-        let Self { r#type: name, reason, message, last_transition_time: since, .. } = self;
-        model::Condition { name, holds, reason, message, since }
+        let Self {
+            r#type: name,
+            reason,
+            message,
+            last_transition_time: since,
+            ..
+        } = self;
+        model::Condition {
+            name,
+            holds,
+            reason,
+            message,
+            since,
+        }
     }
 }
 
@@ -146,10 +191,19 @@ pub(in crate::api) struct Backup {
 
 impl Backup {
     /// The backup, and the name of its `MariaDB` object. `None`: it names none, or one in another namespace.
-    pub(in crate::api) fn into_model(self, kind: model::BackupKind) -> Option<(String, (String, model::OperatorBackup))> {
-        let Self { metadata, spec, status } = self;
+    pub(in crate::api) fn into_model(
+        self,
+        kind: model::BackupKind,
+    ) -> Option<(String, (String, model::OperatorBackup))> {
+        let Self {
+            metadata,
+            spec,
+            status,
+        } = self;
         let cluster = text(&spec, "/mariaDbRef/name")?;
-        if text(&spec, "/mariaDbRef/namespace").is_some_and(|namespace| namespace != metadata.namespace) {
+        if text(&spec, "/mariaDbRef/namespace")
+            .is_some_and(|namespace| namespace != metadata.namespace)
+        {
             return None;
         }
         let backup = model::OperatorBackup {
@@ -160,7 +214,9 @@ impl Backup {
             created: metadata.creation_timestamp,
             schedule: text(&spec, "/schedule/cron"),
             suspended: switch(&spec, "/schedule/suspend").unwrap_or(false),
-            complete: conditions(&status).into_iter().find(|condition| condition.name == "Complete"),
+            complete: conditions(&status)
+                .into_iter()
+                .find(|condition| condition.name == "Complete"),
             last_scheduled: time(&status, "/lastScheduleTime"),
             runs: Fact::Unknown(Why::NotAsked),
         };
@@ -170,12 +226,23 @@ impl Backup {
 
 /// A PVC that the operator creates has the name of the object.
 fn storage(spec: &Value, name: &str) -> Option<String> {
-    let bucket = text(spec, "/storage/s3/bucket")
-        .map(|bucket| format!("s3://{bucket}/{}", text(spec, "/storage/s3/prefix").unwrap_or_default()));
+    let bucket = text(spec, "/storage/s3/bucket").map(|bucket| {
+        format!(
+            "s3://{bucket}/{}",
+            text(spec, "/storage/s3/prefix").unwrap_or_default()
+        )
+    });
     let named = text(spec, "/storage/volume/persistentVolumeClaim/claimName");
-    let claim = named.or_else(|| spec.pointer("/storage/persistentVolumeClaim").map(|_| name.to_owned()));
-    let snapshots = spec.pointer("/storage/volumeSnapshot").map(|_| "volumesnapshot/".to_owned());
-    bucket.or(claim.map(|claim| format!("pvc/{claim}"))).or(snapshots)
+    let claim = named.or_else(|| {
+        spec.pointer("/storage/persistentVolumeClaim")
+            .map(|_| name.to_owned())
+    });
+    let snapshots = spec
+        .pointer("/storage/volumeSnapshot")
+        .map(|_| "volumesnapshot/".to_owned());
+    bucket
+        .or(claim.map(|claim| format!("pvc/{claim}")))
+        .or(snapshots)
 }
 
 /// A Job that runs a backup.
@@ -196,27 +263,47 @@ struct JobStatus {
 
 impl Job {
     /// The Job and its owner: a backup, or the CronJob of the backup with the same name. `None`: it does not belong to a backup.
-    pub(in crate::api) fn into_model(mut self) -> Option<(String, (BackupOwner, model::BackupRun))> {
+    pub(in crate::api) fn into_model(
+        mut self,
+    ) -> Option<(String, (BackupOwner, model::BackupRun))> {
         let owner = self.metadata.take_controller()?;
         let owner = match owner.kind.as_str() {
             "Backup" | "PhysicalBackup" => BackupOwner::Uid(owner.uid),
             "CronJob" => BackupOwner::CronJob(owner.name),
             _ => return None,
         };
-        let condition = |name: &str| self.status.conditions.iter().find(|found| found.r#type == name && found.status == "True");
+        let condition = |name: &str| {
+            self.status
+                .conditions
+                .iter()
+                .find(|found| found.r#type == name && found.status == "True")
+        };
         let end = match (condition("Failed"), condition("Complete")) {
-            (Some(failed), _) => model::RunEnd::Failed { at: failed.last_transition_time, why: failed.words() },
-            (None, Some(_)) => model::RunEnd::Succeeded { at: self.status.completion_time },
+            (Some(failed), _) => model::RunEnd::Failed {
+                at: failed.last_transition_time,
+                why: failed.words(),
+            },
+            (None, Some(_)) => model::RunEnd::Succeeded {
+                at: self.status.completion_time,
+            },
             (None, None) => model::RunEnd::Running,
         };
         let started = self.status.start_time.or(self.metadata.creation_timestamp);
-        let run = model::BackupRun { job: self.metadata.name, started, end };
+        let run = model::BackupRun {
+            job: self.metadata.name,
+            started,
+            end,
+        };
         Some((self.metadata.namespace, (owner, run)))
     }
 }
 
 fn text(value: &Value, path: &str) -> Option<String> {
-    value.pointer(path)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
+    value
+        .pointer(path)?
+        .as_str()
+        .filter(|text| !text.is_empty())
+        .map(str::to_owned)
 }
 
 /// A number or a text, as text.
@@ -240,7 +327,12 @@ fn time(value: &Value, path: &str) -> Option<Timestamp> {
     value.pointer(path)?.as_str()?.parse().ok()
 }
 
-fn entries<T>(map: Option<&Value>, read: impl Fn(&Value) -> Option<T>) -> std::collections::BTreeMap<String, T> {
+fn entries<T>(
+    map: Option<&Value>,
+    read: impl Fn(&Value) -> Option<T>,
+) -> std::collections::BTreeMap<String, T> {
     let entries = map.and_then(Value::as_object).into_iter().flatten();
-    entries.filter_map(|(pod, entry)| Some((pod.clone(), read(entry)?))).collect()
+    entries
+        .filter_map(|(pod, entry)| Some((pod.clone(), read(entry)?)))
+        .collect()
 }

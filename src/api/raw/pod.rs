@@ -111,18 +111,41 @@ struct Terminated {
 
 impl Terminated {
     fn into_model(self) -> model::ContainerEnd {
-        let Self { exit_code, signal, reason, started_at, finished_at } = self;
+        let Self {
+            exit_code,
+            signal,
+            reason,
+            started_at,
+            finished_at,
+        } = self;
         let signal = signal.filter(|signal| *signal != 0);
-        model::ContainerEnd { exit_code, signal, reason, started: started_at, at: finished_at }
+        model::ContainerEnd {
+            exit_code,
+            signal,
+            reason,
+            started: started_at,
+            at: finished_at,
+        }
     }
 }
 
 impl State {
     fn into_model(self) -> model::ContainerState {
         match self {
-            Self { running: Some(running), .. } => model::ContainerState::Running { since: running.started_at },
-            Self { terminated: Some(end), .. } => model::ContainerState::Terminated(end.into_model()),
-            Self { waiting: Some(Waiting { reason, message }), .. } => model::ContainerState::Waiting { reason, message },
+            Self {
+                running: Some(running),
+                ..
+            } => model::ContainerState::Running {
+                since: running.started_at,
+            },
+            Self {
+                terminated: Some(end),
+                ..
+            } => model::ContainerState::Terminated(end.into_model()),
+            Self {
+                waiting: Some(Waiting { reason, message }),
+                ..
+            } => model::ContainerState::Waiting { reason, message },
             Self { .. } => model::ContainerState::Unreported,
         }
     }
@@ -130,20 +153,43 @@ impl State {
 
 /// The API server treats a negative period as 1.
 fn seconds(given: i64) -> Option<u32> {
-    if given < 0 { Some(1) } else { u32::try_from(given).ok() }
+    if given < 0 {
+        Some(1)
+    } else {
+        u32::try_from(given).ok()
+    }
 }
 
 impl Pod {
     /// `None`: it has no creation time, which every real object has.
     pub(in crate::api) fn into_model(self) -> Option<(String, OwnedPod)> {
-        let Self { mut metadata, spec, status } = self;
-        let condition = |kind: &str| status.conditions.iter().find(|condition| condition.r#type == kind);
+        let Self {
+            mut metadata,
+            spec,
+            status,
+        } = self;
+        let condition = |kind: &str| {
+            status
+                .conditions
+                .iter()
+                .find(|condition| condition.r#type == kind)
+        };
         let ready = condition("Ready").is_some_and(|ready| ready.status == "True");
-        let unscheduled = condition("PodScheduled").filter(|scheduled| scheduled.status == "False").map(Condition::words);
-        let claims = spec.volumes.into_iter().filter_map(|volume| volume.persistent_volume_claim).map(|claim| claim.claim_name);
+        let unscheduled = condition("PodScheduled")
+            .filter(|scheduled| scheduled.status == "False")
+            .map(Condition::words);
+        let claims = spec
+            .volumes
+            .into_iter()
+            .filter_map(|volume| volume.persistent_volume_claim)
+            .map(|claim| claim.claim_name);
         let controller = metadata.take_controller().map(|owner| owner.uid);
         let words = [status.reason.as_str(), status.message.as_str()];
-        let reason = words.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join(": ");
+        let reason = words
+            .into_iter()
+            .filter(|text| !text.is_empty())
+            .collect::<Vec<_>>()
+            .join(": ");
         let pod = model::Pod {
             name: metadata.name,
             uid: metadata.uid,
@@ -158,7 +204,10 @@ impl Pod {
             ready,
             unscheduled,
             reason: Some(reason).filter(|reason| !reason.is_empty()),
-            role: metadata.labels.iter().find_map(|(key, value)| model::RoleLabel::read(key, value)),
+            role: metadata
+                .labels
+                .iter()
+                .find_map(|(key, value)| model::RoleLabel::read(key, value)),
             revision: metadata.labels.get("controller-revision-hash").cloned(),
             containers: containers(spec.containers, status.container_statuses),
             init_containers: containers(spec.init_containers, status.init_container_statuses),
@@ -169,9 +218,15 @@ impl Pod {
 }
 
 /// In the order of the spec. If a container has no status, its node has not reported it.
-fn containers(specs: Vec<ContainerSpec>, mut statuses: Vec<ContainerStatus>) -> Vec<model::Container> {
+fn containers(
+    specs: Vec<ContainerSpec>,
+    mut statuses: Vec<ContainerStatus>,
+) -> Vec<model::Container> {
     let join = |spec: ContainerSpec| {
-        let status = statuses.iter().position(|status| status.name == spec.name).map(|at| statuses.swap_remove(at));
+        let status = statuses
+            .iter()
+            .position(|status| status.name == spec.name)
+            .map(|at| statuses.swap_remove(at));
         let ContainerSpec { name, image } = spec;
         match status {
             Some(status) => model::Container {

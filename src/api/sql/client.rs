@@ -42,7 +42,10 @@ pub struct Login {
 
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Login").field("user", &self.user).field("database", &self.database).finish_non_exhaustive()
+        f.debug_struct("Login")
+            .field("user", &self.user)
+            .field("database", &self.database)
+            .finish_non_exhaustive()
     }
 }
 
@@ -122,7 +125,9 @@ impl Session {
     ) -> Result<(Self, SessionStatus), Why> {
         api.fresh_credential().await;
         let opening = async {
-            let channel = ExecChannel::open(api, pod, &script::LOADER).await.map_err(|refused| refused.why)?;
+            let channel = ExecChannel::open(api, pod, &script::LOADER)
+                .await
+                .map_err(|refused| refused.why)?;
             let mut session = Self {
                 duplex: Duplex::new(channel),
                 reader: XmlReader::default(),
@@ -141,7 +146,9 @@ impl Session {
             session.send(QUESTION);
             loop {
                 match session.next().await? {
-                    StatementOutput::Done(Done { error: Some(error), .. }) => {
+                    StatementOutput::Done(Done {
+                        error: Some(error), ..
+                    }) => {
                         return Err(Why::Failed(format!("the server reports {error}")));
                     }
                     StatementOutput::Done(done) => return Ok((session, done.now)),
@@ -149,7 +156,9 @@ impl Session {
                 }
             }
         };
-        timeout(limit, opening).await.map_err(|_| Why::TimedOut(limit))?
+        timeout(limit, opening)
+            .await
+            .map_err(|_| Why::TimedOut(limit))?
     }
 
     /// Sends a statement. [`Self::next`] returns its results up to [`StatementOutput::Done`]; then the next one may be sent.
@@ -175,7 +184,9 @@ impl Session {
                 Ok(Arrival::Stdout(bytes)) => self.reader.push(&bytes),
                 Ok(Arrival::Stderr(bytes)) => self.complaint(&bytes)?,
                 Ok(Arrival::Ended(ChannelEnd::Exited(code))) => return Err(self.ended(code)),
-                Ok(Arrival::Ended(ChannelEnd::Error { words, .. })) => return Err(why_from_words(words)),
+                Ok(Arrival::Ended(ChannelEnd::Error { words, .. })) => {
+                    return Err(why_from_words(words));
+                }
                 Err(how) => return Err(Why::Failed(how)),
             }
         }
@@ -193,22 +204,36 @@ impl Session {
     }
 
     fn send(&mut self, statement: &str) {
-        self.duplex.send(format!("{statement}\n{CLIENT_DELIMITER}\n").as_bytes());
+        self.duplex
+            .send(format!("{statement}\n{CLIENT_DELIMITER}\n").as_bytes());
     }
 
     fn read(&mut self) -> Result<Option<StatementOutput>, Why> {
         loop {
-            let Some(item) = self.reader.take() else { return Ok(None) };
+            let Some(item) = self.reader.take() else {
+                return Ok(None);
+            };
             match (self.state, item) {
-                (ResultState::Statement, XmlItem::Columns(columns)) if columns.first().is_some_and(|name| name == MARK) => {
+                (ResultState::Statement, XmlItem::Columns(columns))
+                    if columns.first().is_some_and(|name| name == MARK) =>
+                {
                     self.state = ResultState::Question;
                 }
-                (ResultState::Statement, XmlItem::Columns(columns)) => return Ok(Some(StatementOutput::Columns(columns))),
-                (ResultState::Statement, XmlItem::Row(row)) => return Ok(Some(StatementOutput::Row(row))),
-                (ResultState::Statement, XmlItem::EndOfSet) => return Ok(Some(StatementOutput::EndOfSet)),
+                (ResultState::Statement, XmlItem::Columns(columns)) => {
+                    return Ok(Some(StatementOutput::Columns(columns)));
+                }
+                (ResultState::Statement, XmlItem::Row(row)) => {
+                    return Ok(Some(StatementOutput::Row(row)));
+                }
+                (ResultState::Statement, XmlItem::EndOfSet) => {
+                    return Ok(Some(StatementOutput::EndOfSet));
+                }
                 (ResultState::Question, XmlItem::Row(row)) => self.done = Some(answer(&row)?),
                 (ResultState::Question, XmlItem::EndOfSet) => {
-                    let warned = self.done.as_ref().is_some_and(|done| done.error.is_some() || !done.warnings.is_empty());
+                    let warned = self
+                        .done
+                        .as_ref()
+                        .is_some_and(|done| done.error.is_some() || !done.warnings.is_empty());
                     if !warned {
                         return self.over().map(Some);
                     }
@@ -234,7 +259,10 @@ impl Session {
         self.state = ResultState::Statement;
         self.running = false;
         self.stderr.clear();
-        self.done.take().map(StatementOutput::Done).ok_or_else(|| strange(&[]))
+        self.done
+            .take()
+            .map(StatementOutput::Done)
+            .ok_or_else(|| strange(&[]))
     }
 
     /// Reads stderr of the client. Errors of statements are also returned as warnings; errors that end the session are not.
@@ -245,9 +273,14 @@ impl Session {
         let said = String::from_utf8_lossy(&self.stderr);
         // Server has gone away, connection lost, killed by an administrator or for idleness, server shutdown.
         let lost = ["2006", "2013", "2055", "1927", "4031", "1053"];
-        let line = said.lines().find(|line| lost.iter().any(|code| line.starts_with(&format!("ERROR {code} "))));
+        let line = said.lines().find(|line| {
+            lost.iter()
+                .any(|code| line.starts_with(&format!("ERROR {code} ")))
+        });
         match line {
-            Some(line) => Err(Why::Failed(format!("the connection to the server ended: {line}"))),
+            Some(line) => Err(Why::Failed(format!(
+                "the connection to the server ended: {line}"
+            ))),
             None => Ok(()),
         }
     }
@@ -258,8 +291,15 @@ impl Session {
             return super::no_client();
         }
         match obstacle(Some(code), &said) {
-            Why::NoSql { obstacle: Obstacle::WrongPassword | Obstacle::NoPassword, .. } if self.login.password.is_some() => {
-                let line = said.lines().find(|line| line.starts_with("ERROR ")).unwrap_or_default().to_owned();
+            Why::NoSql {
+                obstacle: Obstacle::WrongPassword | Obstacle::NoPassword,
+                ..
+            } if self.login.password.is_some() => {
+                let line = said
+                    .lines()
+                    .find(|line| line.starts_with("ERROR "))
+                    .unwrap_or_default()
+                    .to_owned();
                 Why::NoSql {
                     obstacle: Obstacle::WrongPassword,
                     message: format!("the server refuses the account or its password ({line})"),
@@ -274,12 +314,23 @@ impl Session {
 ///
 /// # Errors
 /// The request failed, or the statement still runs after `limit`.
-pub async fn kill_query(api: &Api, pod: &PodRef, login: &Login, id: u64, limit: Duration) -> Result<(), Why> {
+pub async fn kill_query(
+    api: &Api,
+    pod: &PodRef,
+    login: &Login,
+    id: u64,
+    limit: Duration,
+) -> Result<(), Why> {
     let until = Instant::now() + limit;
-    let login = Login { database: None, ..login.clone() };
+    let login = Login {
+        database: None,
+        ..login.clone()
+    };
     let (mut session, standing) = Session::open(api, pod, &login, true, limit).await?;
     let kill = format!("KILL QUERY {id}");
-    let running = format!("SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id} AND COMMAND <> 'Sleep'");
+    let running = format!(
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id} AND COMMAND <> 'Sleep'"
+    );
     let mut statement = kill.as_str();
     loop {
         session.run(statement, standing.quoting);
@@ -294,7 +345,9 @@ pub async fn kill_query(api: &Api, pod: &PodRef, login: &Login, id: u64, limit: 
             }
         };
         let left = until.saturating_duration_since(Instant::now());
-        let done = timeout(left, asked).await.map_err(|_| Why::TimedOut(limit))??;
+        let done = timeout(left, asked)
+            .await
+            .map_err(|_| Why::TimedOut(limit))??;
         match done.error {
             // 1094: there is no such connection, so its statement has ended, too.
             Some(error) if error.code == 1094 => return Ok(()),
@@ -328,13 +381,21 @@ fn text(login: &Login) -> String {
 /// The result is incomplete. Then it is unknown whether the statement failed, on which connection it ran, and whether the server is
 /// writable.
 fn answer(row: &[Value]) -> Result<Done, Why> {
-    let text = |at: usize| row.get(at).and_then(Option::as_deref).ok_or_else(|| strange(row));
+    let text = |at: usize| {
+        row.get(at)
+            .and_then(Option::as_deref)
+            .ok_or_else(|| strange(row))
+    };
     let number = |at: usize| text(at)?.parse::<u64>().map_err(|_| strange(row));
     let (warned, failed) = (number(1)? > 0, number(2)? > 0);
     Ok(Done {
         // -1: a statement of this kind affects no rows.
         rows_affected: text(0)?.parse().ok(),
-        warnings: if warned { vec![Warning::default()] } else { Vec::new() },
+        warnings: if warned {
+            vec![Warning::default()]
+        } else {
+            Vec::new()
+        },
         error: failed.then(Warning::default),
         now: SessionStatus {
             quoting: Quoting::of(text(3)?),
@@ -348,19 +409,28 @@ fn answer(row: &[Value]) -> Result<Done, Why> {
 
 /// The result of the program's own query is incomplete.
 fn strange(row: &[Value]) -> Why {
-    Why::Failed(format!("the status of the last statement cannot be parsed ({row:?}); whether it took effect is not known"))
+    Why::Failed(format!(
+        "the status of the last statement cannot be parsed ({row:?}); whether it took effect is not known"
+    ))
 }
 
 fn warning(row: Vec<Value>) -> Warning {
     let mut row = row.into_iter();
     let mut text = || row.next().flatten().unwrap_or_default();
-    Warning { level: text(), code: text().parse().unwrap_or_default(), message: text() }
+    Warning {
+        level: text(),
+        code: text().parse().unwrap_or_default(),
+        message: text(),
+    }
 }
 
 /// The last error is the one that ended the statement.
 fn take_warning(done: &mut Done, warning: Warning) {
     if warning.level == "Error" && done.error.is_some() {
-        let before = done.error.replace(warning).filter(|error| !error.message.is_empty());
+        let before = done
+            .error
+            .replace(warning)
+            .filter(|error| !error.message.is_empty());
         done.warnings.extend(before);
     } else {
         done.warnings.push(warning);
@@ -372,7 +442,13 @@ impl fmt::Display for Warning {
         if self.code == 0 {
             f.write_str("an error it does not name")
         } else {
-            write!(f, "{} {}: {}", self.level.to_uppercase(), self.code, self.message)
+            write!(
+                f,
+                "{} {}: {}",
+                self.level.to_uppercase(),
+                self.code,
+                self.message
+            )
         }
     }
 }
@@ -383,34 +459,69 @@ mod tests {
 
     #[test]
     fn the_password_is_in_no_debug_text_and_the_script_ends_once() {
-        let login = Login { user: Some("eve".into()), password: Some("hush'\n".into()), database: Some("a b".into()) };
+        let login = Login {
+            user: Some("eve".into()),
+            password: Some("hush'\n".into()),
+            database: Some("a b".into()),
+        };
         assert!(!format!("{login:?}").contains("hush"));
         let text = text(&login);
-        assert!(text.starts_with("given_user='eve'\ngiven='hush'\\''\n'\ndatabase='a b'\n"), "{text}");
+        assert!(
+            text.starts_with("given_user='eve'\ngiven='hush'\\''\n'\ndatabase='a b'\n"),
+            "{text}"
+        );
         assert_eq!(text.lines().filter(|line| *line == "--go").count(), 1);
         assert!(!text.lines().any(|line| line.starts_with('#')));
     }
 
     #[test]
     fn the_result_of_the_programs_own_query_is_read() {
-        let row = ["3", "1", "0", "ANSI_QUOTES", "shop", "41", "11.8.6-MariaDB", "1"].map(|text| Some(text.to_owned()));
+        let row = [
+            "3",
+            "1",
+            "0",
+            "ANSI_QUOTES",
+            "shop",
+            "41",
+            "11.8.6-MariaDB",
+            "1",
+        ]
+        .map(|text| Some(text.to_owned()));
         let done = answer(&row).unwrap();
-        assert_eq!((done.rows_affected, done.warnings.len(), done.error.is_some()), (Some(3), 1, false));
+        assert_eq!(
+            (
+                done.rows_affected,
+                done.warnings.len(),
+                done.error.is_some()
+            ),
+            (Some(3), 1, false)
+        );
         assert!(done.now.quoting.ansi_quotes && done.now.read_only);
-        assert_eq!((done.now.connection, done.now.database.as_deref()), (41, Some("shop")));
-        let failed = ["-1", "1", "1", "", "shop", "41", "11.8.6-MariaDB", "OFF"].map(|text| Some(text.to_owned()));
+        assert_eq!(
+            (done.now.connection, done.now.database.as_deref()),
+            (41, Some("shop"))
+        );
+        let failed = ["-1", "1", "1", "", "shop", "41", "11.8.6-MariaDB", "OFF"]
+            .map(|text| Some(text.to_owned()));
         let done = answer(&failed).unwrap();
-        assert_eq!((done.rows_affected, done.error.is_some(), done.now.read_only), (None, true, false));
+        assert_eq!(
+            (done.rows_affected, done.error.is_some(), done.now.read_only),
+            (None, true, false)
+        );
     }
 
     #[test]
     fn an_incomplete_result_is_no_success() {
-        let whole = ["0", "0", "0", "", "shop", "41", "11.8.6-MariaDB", "0"].map(|text| Some(text.to_owned()));
+        let whole = ["0", "0", "0", "", "shop", "41", "11.8.6-MariaDB", "0"]
+            .map(|text| Some(text.to_owned()));
         for lost in [0, 1, 2, 3, 5, 6, 7] {
             let mut row = whole.clone();
             row[lost] = None;
             assert!(answer(&row).is_err(), "without column {lost}");
-            assert!(answer(&whole[..lost]).is_err(), "truncated before column {lost}");
+            assert!(
+                answer(&whole[..lost]).is_err(),
+                "truncated before column {lost}"
+            );
         }
         let mut nowhere = whole;
         nowhere[4] = None;
@@ -419,10 +530,15 @@ mod tests {
 
     #[test]
     fn the_last_error_is_the_one() {
-        let row = ["-1", "2", "2", "", "shop", "41", "11.8.6-MariaDB", "0"].map(|text| Some(text.to_owned()));
+        let row = ["-1", "2", "2", "", "shop", "41", "11.8.6-MariaDB", "0"]
+            .map(|text| Some(text.to_owned()));
         let mut done = answer(&row).unwrap();
         done.warnings.clear();
-        let line = |level: &str, code| Warning { level: level.into(), code, message: "x".into() };
+        let line = |level: &str, code| Warning {
+            level: level.into(),
+            code,
+            message: "x".into(),
+        };
         for warning in [line("Warning", 1), line("Error", 2), line("Error", 3)] {
             take_warning(&mut done, warning);
         }

@@ -48,10 +48,16 @@ impl Connection {
     }
 
     async fn begin(api: &Api, pod: &PodRef, read_only: bool) -> Result<Self, Denied> {
-        let login = Login { password: api.password().map(|password| password.reveal().to_owned()), ..Login::default() };
+        let login = Login {
+            password: api.password().map(|password| password.reveal().to_owned()),
+            ..Login::default()
+        };
         let opened = Session::open(api, pod, &login, read_only, OPENING).await;
         let (session, standing) = opened.map_err(|why| Denied::Lost(why.to_string()))?;
-        Ok(Self { session, quoting: standing.quoting })
+        Ok(Self {
+            session,
+            quoting: standing.quoting,
+        })
     }
 
     /// The rows that a statement returns.
@@ -68,7 +74,10 @@ impl Connection {
     /// As [`Self::tell`].
     pub async fn rows(&mut self, statement: &str) -> Result<Vec<Row>, Denied> {
         let (columns, rows) = self.table(statement).await?;
-        Ok(rows.into_iter().map(|row| columns.iter().cloned().zip(row).collect()).collect())
+        Ok(rows
+            .into_iter()
+            .map(|row| columns.iter().cloned().zip(row).collect())
+            .collect())
     }
 
     /// Names of columns, and rows.
@@ -76,12 +85,21 @@ impl Connection {
         self.session.run(statement, self.quoting);
         let (mut names, mut rows) = (Vec::new(), Vec::new());
         loop {
-            match self.session.next().await.map_err(|why| Denied::Lost(why.to_string()))? {
+            match self
+                .session
+                .next()
+                .await
+                .map_err(|why| Denied::Lost(why.to_string()))?
+            {
                 StatementOutput::Row(row) => rows.push(row),
                 StatementOutput::Done(done) => {
                     self.quoting = done.now.quoting;
-                    let refused = |error: Warning| Denied::Refused(format!("{} {}", error.code, error.message));
-                    return done.error.map_or(Ok((names, rows)), |error| Err(refused(error)));
+                    let refused = |error: Warning| {
+                        Denied::Refused(format!("{} {}", error.code, error.message))
+                    };
+                    return done
+                        .error
+                        .map_or(Ok((names, rows)), |error| Err(refused(error)));
                 }
                 StatementOutput::Columns(columns) => names = columns,
                 StatementOutput::EndOfSet => {}

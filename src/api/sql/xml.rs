@@ -87,9 +87,11 @@ impl XmlReader {
             "/row" => {
                 if !self.columns_told {
                     self.columns_told = true;
-                    self.ready.push_back(XmlItem::Columns(std::mem::take(&mut self.columns)));
+                    self.ready
+                        .push_back(XmlItem::Columns(std::mem::take(&mut self.columns)));
                 }
-                self.ready.push_back(XmlItem::Row(std::mem::take(&mut self.row)));
+                self.ready
+                    .push_back(XmlItem::Row(std::mem::take(&mut self.row)));
             }
             "/resultset" => {
                 self.columns_told = false;
@@ -103,12 +105,17 @@ impl XmlReader {
 }
 
 fn find(bytes: &[u8], from: usize, wanted: u8) -> Option<usize> {
-    bytes[from..].iter().position(|byte| *byte == wanted).map(|offset| from + offset)
+    bytes[from..]
+        .iter()
+        .position(|byte| *byte == wanted)
+        .map(|offset| from + offset)
 }
 
 /// `name="…"`, perhaps followed by more.
 fn name(attributes: &str) -> String {
-    let value = attributes.strip_prefix("name=\"").and_then(|rest| rest.split('"').next());
+    let value = attributes
+        .strip_prefix("name=\"")
+        .and_then(|rest| rest.split('"').next());
     unescaped(value.unwrap_or_default().as_bytes())
 }
 
@@ -118,7 +125,10 @@ fn unescaped(bytes: &[u8]) -> String {
         return text.into_owned();
     }
     // `&amp;` is replaced last: otherwise `&amp;lt;` would be decoded twice.
-    text.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&amp;", "&")
+    text.replace("&lt;", "<")
+        .replace("&gt;", ">")
+        .replace("&quot;", "\"")
+        .replace("&amp;", "&")
 }
 
 #[cfg(test)]
@@ -150,7 +160,12 @@ mod tests {
         let columns = ["a", "a", "1 < \"2\"", ""].map(str::to_owned).to_vec();
         vec![
             XmlItem::Columns(columns),
-            XmlItem::Row(vec![None, some("NULL"), some("l\n\u{1}&lt; \u{e9}"), some("")]),
+            XmlItem::Row(vec![
+                None,
+                some("NULL"),
+                some("l\n\u{1}&lt; \u{e9}"),
+                some(""),
+            ]),
             XmlItem::Row(vec![some("2"), None, some(">&"), some("x")]),
             XmlItem::EndOfSet,
             XmlItem::EndOfSet,
@@ -186,6 +201,10 @@ mod tests {
             reader.push(b"<row><field name=\"a\">0123456789</field></row>");
             while reader.take().is_some() {}
         }
-        assert!(reader.bytes.capacity() < 4096, "{}", reader.bytes.capacity());
+        assert!(
+            reader.bytes.capacity() < 4096,
+            "{}",
+            reader.bytes.capacity()
+        );
     }
 }

@@ -147,11 +147,15 @@ impl<T> WatchTask<T> {
             ..WatchParams::default()
         };
         let request = Request::new(ask.path()?).watch(&params, version);
-        let request = request.map_err(|problem| Trouble::from_kube(&ask, &api.server, kube::Error::BuildRequest(problem)))?;
+        let request = request.map_err(|problem| {
+            Trouble::from_kube(&ask, &api.server, kube::Error::BuildRequest(problem))
+        })?;
         let current = api.link.current().await;
         let opened = current.client.request_stream(request);
         let opened = match api.request_timeout {
-            Some(limit) => timeout(limit, opened).await.map_err(|_| Trouble::timed_out(&ask, &api.server, limit))?,
+            Some(limit) => timeout(limit, opened)
+                .await
+                .map_err(|_| Trouble::timed_out(&ask, &api.server, limit))?,
             None => opened.await,
         };
         let lines = match opened {
@@ -181,16 +185,29 @@ impl<T> WatchTask<T> {
     }
 
     /// One line of a watch. Some of them end it.
-    fn take(&self, line: &str, version: &mut String, ask: &ApiRequest<'_>) -> Result<Option<WatchEnd>, Trouble> {
+    fn take(
+        &self,
+        line: &str,
+        version: &mut String,
+        ask: &ApiRequest<'_>,
+    ) -> Result<Option<WatchEnd>, Trouble> {
         let unreadable = |problem| Trouble::unreadable(ask, &self.watcher.api.server, &problem);
         let WatchLine { r#type, object } = serde_json::from_str(line).map_err(unreadable)?;
         if r#type == "ERROR" {
-            let code = object["code"].as_u64().and_then(|code| u16::try_from(code).ok()).unwrap_or(500);
+            let code = object["code"]
+                .as_u64()
+                .and_then(|code| u16::try_from(code).ok())
+                .unwrap_or(500);
             let words = object["message"].as_str().unwrap_or_default();
             return if code == 410 {
                 Ok(Some(WatchEnd::Expired))
             } else {
-                Err(Trouble::answered(ask, &self.watcher.api.server, code, words))
+                Err(Trouble::answered(
+                    ask,
+                    &self.watcher.api.server,
+                    code,
+                    words,
+                ))
             };
         }
         if let Some(newer) = object["metadata"]["resourceVersion"].as_str() {
@@ -217,7 +234,8 @@ impl<T> WatchTask<T> {
 
     fn read(&self, object: Value, ask: &ApiRequest<'_>) -> Result<Option<(Key, T)>, Trouble> {
         let key = key(&object);
-        let read = (self.what.read)(object).map_err(|problem| Trouble::unreadable(ask, &self.watcher.api.server, &problem))?;
+        let read = (self.what.read)(object)
+            .map_err(|problem| Trouble::unreadable(ask, &self.watcher.api.server, &problem))?;
         Ok(read.map(|object| (key, object)))
     }
 
@@ -246,7 +264,10 @@ impl<T> WatchTask<T> {
             state.failures += 1;
             if state.failures > 1 {
                 let since = state.lost.as_ref().map_or(now, |lost| lost.since);
-                state.lost = Some(Lost { since, why: trouble.message.clone() });
+                state.lost = Some(Lost {
+                    since,
+                    why: trouble.message.clone(),
+                });
                 if state.unknown == Some(Why::NotAsked) {
                     state.unknown = Some(trouble.clone().into());
                 }
@@ -258,8 +279,19 @@ impl<T> WatchTask<T> {
     }
 
     fn ask(&self, verb: &'static str) -> ApiRequest<'_> {
-        let WatchSpec { group, resource, namespace, .. } = &self.what;
-        ApiRequest { verb, group, resource, namespace: namespace.as_deref(), name: None }
+        let WatchSpec {
+            group,
+            resource,
+            namespace,
+            ..
+        } = &self.what;
+        ApiRequest {
+            verb,
+            group,
+            resource,
+            namespace: namespace.as_deref(),
+            name: None,
+        }
     }
 }
 
@@ -272,6 +304,11 @@ async fn was_lost(reached: &mut tokio::sync::watch::Receiver<Option<Lost>>) {
 }
 
 fn key(object: &Value) -> Key {
-    let word = |name: &str| object["metadata"][name].as_str().unwrap_or_default().to_owned();
+    let word = |name: &str| {
+        object["metadata"][name]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    };
     (word("namespace"), word("name"))
 }

@@ -88,7 +88,10 @@ impl<T: Clone> Followed<T> {
         }
         let mut found = ByNamespace::new();
         for ((namespace, _), object) in &state.objects {
-            found.entry(namespace.clone()).or_default().push(object.clone());
+            found
+                .entry(namespace.clone())
+                .or_default()
+                .push(object.clone());
         }
         Fact::Known(found)
     }
@@ -121,7 +124,12 @@ struct WatchSpec<T> {
 impl Watcher {
     /// The StatefulSets that run MariaDB: one by its name, or those that a label selector matches.
     #[must_use]
-    pub fn stateful_sets(&self, scope: Scope<'_>, name: Option<&str>, labels: Option<&str>) -> Followed<StatefulSet> {
+    pub fn stateful_sets(
+        &self,
+        scope: Scope<'_>,
+        name: Option<&str>,
+        labels: Option<&str>,
+    ) -> Followed<StatefulSet> {
         self.follow(WatchSpec {
             group: "/apis/apps/v1",
             resource: "statefulsets",
@@ -135,14 +143,20 @@ impl Watcher {
     #[must_use]
     pub fn pods(&self, scope: Scope<'_>, which: &Pods<'_>) -> Followed<OwnedPod> {
         let read = |object| Ok(from_value::<raw::Pod>(object)?.into_model().map(second));
-        self.follow(WatchSpec { labels: Some(which.selector()), ..whole("/api/v1", "pods", scope, read) })
+        self.follow(WatchSpec {
+            labels: Some(which.selector()),
+            ..whole("/api/v1", "pods", scope, read)
+        })
     }
 
     #[must_use]
     pub fn claims(&self, scope: Scope<'_>) -> Followed<Claim> {
-        self.follow(whole("/api/v1", "persistentvolumeclaims", scope, |object| {
-            Ok(from_value::<raw::Claim>(object)?.into_model().map(second))
-        }))
+        self.follow(whole(
+            "/api/v1",
+            "persistentvolumeclaims",
+            scope,
+            |object| Ok(from_value::<raw::Claim>(object)?.into_model().map(second)),
+        ))
     }
 
     #[must_use]
@@ -154,16 +168,26 @@ impl Watcher {
 
     #[must_use]
     pub fn endpoint_slices(&self, scope: Scope<'_>) -> Followed<EndpointSlice> {
-        self.follow(whole("/apis/discovery.k8s.io/v1", "endpointslices", scope, |object| {
-            Ok(from_value::<raw::EndpointSlice>(object)?.into_model().map(second))
-        }))
+        self.follow(whole(
+            "/apis/discovery.k8s.io/v1",
+            "endpointslices",
+            scope,
+            |object| {
+                Ok(from_value::<raw::EndpointSlice>(object)?
+                    .into_model()
+                    .map(second))
+            },
+        ))
     }
 
     /// Events that may show a problem.
     #[must_use]
     pub fn events(&self, scope: Scope<'_>) -> Followed<Event> {
         let read = |object| Ok(from_value::<raw::Event>(object)?.into_model().map(second));
-        self.follow(WatchSpec { fields: Some(super::objects::telling()), ..whole("/api/v1", "events", scope, read) })
+        self.follow(WatchSpec {
+            fields: Some(super::objects::telling()),
+            ..whole("/api/v1", "events", scope, read)
+        })
     }
 
     /// The `MariaDB` objects of one group of mariadb-operator.
@@ -186,14 +210,29 @@ impl Watcher {
     pub fn nodes(&self, name: Option<&str>) -> Followed<Node> {
         let read = |object| Ok(Some(from_value::<raw::Node>(object)?.into_model()));
         let fields = name.map(|name| format!("metadata.name={name}"));
-        self.follow(WatchSpec { fields, ..whole("/api/v1", "nodes", Scope::AllNamespaces, read) })
+        self.follow(WatchSpec {
+            fields,
+            ..whole("/api/v1", "nodes", Scope::AllNamespaces, read)
+        })
     }
 
     fn follow<T: Send + 'static>(&self, what: WatchSpec<T>) -> Followed<T> {
-        let state = WatchState { objects: BTreeMap::new(), unknown: Some(Why::NotAsked), lost: None, failures: 0 };
+        let state = WatchState {
+            objects: BTreeMap::new(),
+            unknown: Some(Why::NotAsked),
+            lost: None,
+            failures: 0,
+        };
         let state = Arc::new(Mutex::new(state));
-        let following = WatchTask { watcher: self.clone(), what, state: Arc::clone(&state) };
-        Followed { state, task: tokio::spawn(following.run()) }
+        let following = WatchTask {
+            watcher: self.clone(),
+            what,
+            state: Arc::clone(&state),
+        };
+        Followed {
+            state,
+            task: tokio::spawn(following.run()),
+        }
     }
 }
 
@@ -203,7 +242,14 @@ fn whole<T>(
     scope: Scope<'_>,
     read: fn(Value) -> Result<Option<T>, serde_json::Error>,
 ) -> WatchSpec<T> {
-    WatchSpec { group, resource, namespace: scope.namespace().map(str::to_owned), labels: None, fields: None, read }
+    WatchSpec {
+        group,
+        resource,
+        namespace: scope.namespace().map(str::to_owned),
+        labels: None,
+        fields: None,
+        read,
+    }
 }
 
 fn from_value<T: DeserializeOwned>(object: Value) -> Result<T, serde_json::Error> {

@@ -56,40 +56,78 @@ impl ObjectStore {
     /// # Errors
     /// One is missing, or cannot be used.
     pub fn new(bucket: &str, env: &BTreeMap<String, String>) -> Result<Self, Failure> {
-        let set = |names: &[&str]| names.iter().find_map(|name| env.get(*name).filter(|value| !value.is_empty()).cloned());
+        let set = |names: &[&str]| {
+            names
+                .iter()
+                .find_map(|name| env.get(*name).filter(|value| !value.is_empty()).cloned())
+        };
         let needed = |name: &'static str| {
             set(&[name]).ok_or_else(|| {
                 Failure::new(Kind::Usage, format!("{name} is not set: it is required for s3://{bucket}"))
                     .hint("`eval \"$(aws configure export-credentials --format env)\"` sets it for this shell")
             })
         };
-        let (key, secret) = (needed("AWS_ACCESS_KEY_ID")?, needed("AWS_SECRET_ACCESS_KEY")?);
-        let region = set(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or_else(|| "us-east-1".to_owned());
+        let (key, secret) = (
+            needed("AWS_ACCESS_KEY_ID")?,
+            needed("AWS_SECRET_ACCESS_KEY")?,
+        );
+        let region =
+            set(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or_else(|| "us-east-1".to_owned());
         // Other stores than that of AWS often have no name for each bucket.
         let (endpoint, style) = match set(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]) {
             Some(endpoint) => (endpoint, UrlStyle::Path),
-            None => (format!("https://s3.{region}.amazonaws.com"), UrlStyle::VirtualHost),
+            None => (
+                format!("https://s3.{region}.amazonaws.com"),
+                UrlStyle::VirtualHost,
+            ),
         };
-        let unusable = || Failure::new(Kind::Usage, format!("the address of the object store, {endpoint}, is no usable URL"));
-        let bucket = Bucket::new(endpoint.parse().map_err(|_| unusable())?, style, bucket.to_owned(), region);
+        let unusable = || {
+            Failure::new(
+                Kind::Usage,
+                format!("the address of the object store, {endpoint}, is no usable URL"),
+            )
+        };
+        let bucket = Bucket::new(
+            endpoint.parse().map_err(|_| unusable())?,
+            style,
+            bucket.to_owned(),
+            region,
+        );
         let bucket = bucket.map_err(|_| unusable())?;
-        let base: Uri = bucket.base_url().origin().ascii_serialization().parse().map_err(|_| unusable())?;
+        let base: Uri = bucket
+            .base_url()
+            .origin()
+            .ascii_serialization()
+            .parse()
+            .map_err(|_| unusable())?;
         let credentials = match set(&["AWS_SESSION_TOKEN"]) {
             Some(token) => Credentials::new_with_token(key, secret, token),
             None => Credentials::new(key, secret),
         };
-        Ok(Self { client: outside::client(&base, env)?, bucket, credentials, open: RefCell::default() })
+        Ok(Self {
+            client: outside::client(&base, env)?,
+            bucket,
+            credentials,
+            open: RefCell::default(),
+        })
     }
 
     /// Sends a signed request. A request with a body is repeated if the store is busy or cannot be reached; one without fails at once.
-    async fn ask<'a>(&'a self, method: Method, action: &impl S3Action<'a>, body: Bytes) -> Result<BucketResponse, Why> {
+    async fn ask<'a>(
+        &'a self,
+        method: Method,
+        action: &impl S3Action<'a>,
+        body: Bytes,
+    ) -> Result<BucketResponse, Why> {
         let tries = if body.is_empty() { 1 } else { TRIES };
         let mut tried = 0;
         loop {
             tried += 1;
             let answered = timeout(LIMIT, self.once(method.clone(), action, body.clone())).await;
             let why = match answered.unwrap_or(Err(Why::TimedOut(LIMIT))) {
-                Ok((status, _, answer)) if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {
+                Ok((status, _, answer))
+                    if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS =>
+                {
                     words(status, &answer)
                 }
                 Ok(answer) => return Ok(answer),
@@ -102,11 +140,24 @@ impl ObjectStore {
         }
     }
 
-    async fn once<'a>(&'a self, method: Method, action: &impl S3Action<'a>, body: Bytes) -> Result<BucketResponse, Why> {
+    async fn once<'a>(
+        &'a self,
+        method: Method,
+        action: &impl S3Action<'a>,
+        body: Bytes,
+    ) -> Result<BucketResponse, Why> {
         let response = self.response(method, action, body).await?;
-        let etag = response.headers().get(http::header::ETAG).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let etag = response
+            .headers()
+            .get(http::header::ETAG)
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default();
         let (status, etag) = (response.status(), etag.to_owned());
-        let answer = response.into_body().collect().await.map_err(|problem| Why::Failed(problem.to_string()))?;
+        let answer = response
+            .into_body()
+            .collect()
+            .await
+            .map_err(|problem| Why::Failed(problem.to_string()))?;
         Ok((status, etag, answer.to_bytes()))
     }
 
@@ -118,18 +169,28 @@ impl ObjectStore {
     ) -> Result<http::Response<Body>, Why> {
         let url = action.sign(VALID);
         let path = format!("{}?{}", url.path(), url.query().unwrap_or_default());
-        let request = http::Request::builder().method(method).uri(path).body(Body::from(body));
+        let request = http::Request::builder()
+            .method(method)
+            .uri(path)
+            .body(Body::from(body));
         let request = request.map_err(|problem| Why::Failed(problem.to_string()))?;
-        self.client
-            .send(request)
-            .await
-            .map_err(|problem| Why::Failed(format!("the object store cannot be reached: {}", cause(&problem))))
+        self.client.send(request).await.map_err(|problem| {
+            Why::Failed(format!(
+                "the object store cannot be reached: {}",
+                cause(&problem)
+            ))
+        })
     }
 
     /// A small object. `None`: there is none.
     async fn read(&self, key: &str) -> Result<Option<Bytes>, Why> {
-        let (status, _, answer) =
-            self.ask(Method::GET, &self.bucket.get_object(Some(&self.credentials), key), Bytes::new()).await?;
+        let (status, _, answer) = self
+            .ask(
+                Method::GET,
+                &self.bucket.get_object(Some(&self.credentials), key),
+                Bytes::new(),
+            )
+            .await?;
         match status {
             StatusCode::NOT_FOUND => Ok(None),
             status if status.is_success() => Ok(Some(answer)),
@@ -145,35 +206,64 @@ impl ObjectStore {
         match status {
             StatusCode::NOT_FOUND => Ok(()),
             // The response to HEAD has no text.
-            StatusCode::FORBIDDEN => Err(self.list(key).await.err().unwrap_or_else(|| words(status, &answer))),
-            status if status.is_success() => Err(Why::Failed(format!("the bucket has an object {key} already"))),
+            StatusCode::FORBIDDEN => Err(self
+                .list(key)
+                .await
+                .err()
+                .unwrap_or_else(|| words(status, &answer))),
+            status if status.is_success() => Err(Why::Failed(format!(
+                "the bucket has an object {key} already"
+            ))),
             status => Err(words(status, &answer)),
         }
     }
 
     /// Begins an object. It appears when it is complete.
     pub(super) async fn upload(&self, key: &str) -> Result<Upload<'_>, Why> {
-        let action = self.bucket.create_multipart_upload(Some(&self.credentials), key);
+        let action = self
+            .bucket
+            .create_multipart_upload(Some(&self.credentials), key);
         let (status, _, answer) = self.ask(Method::POST, &action, Bytes::new()).await?;
-        let begun = CreateMultipartUpload::parse_response(&answer).ok().filter(|_| status.is_success());
-        let id = begun.ok_or_else(|| words(status, &answer))?.upload_id().to_owned();
+        let begun = CreateMultipartUpload::parse_response(&answer)
+            .ok()
+            .filter(|_| status.is_success());
+        let id = begun
+            .ok_or_else(|| words(status, &answer))?
+            .upload_id()
+            .to_owned();
         self.open.replace(Some((key.to_owned(), id.clone())));
-        Ok(Upload { objects: self, key: key.to_owned(), id, etags: Vec::new(), part: Vec::new() })
+        Ok(Upload {
+            objects: self,
+            key: key.to_owned(),
+            id,
+            etags: Vec::new(),
+            part: Vec::new(),
+        })
     }
 
     /// Deletes the parts of an upload that did not complete: the store would keep them, unseen.
     pub async fn abandon(&self) {
-        let Some((key, id)) = self.open.take() else { return };
-        let action = self.bucket.abort_multipart_upload(Some(&self.credentials), &key, &id);
+        let Some((key, id)) = self.open.take() else {
+            return;
+        };
+        let action = self
+            .bucket
+            .abort_multipart_upload(Some(&self.credentials), &key, &id);
         let _ = timeout(ABANDON, self.once(Method::DELETE, &action, Bytes::new())).await;
     }
 
     pub(super) async fn describe(&self, key: &str, backup: &Backup) -> Result<(), Why> {
-        let text = serde_json::to_string_pretty(backup).map_err(|problem| Why::Failed(problem.to_string()))? + "\n";
+        let text = serde_json::to_string_pretty(backup)
+            .map_err(|problem| Why::Failed(problem.to_string()))?
+            + "\n";
         let described = format!("{key}.json");
         let put = self.bucket.put_object(Some(&self.credentials), &described);
         let (status, _, answer) = self.ask(Method::PUT, &put, Bytes::from(text)).await?;
-        if status.is_success() { Ok(()) } else { Err(words(status, &answer)) }
+        if status.is_success() {
+            Ok(())
+        } else {
+            Err(words(status, &answer))
+        }
     }
 
     /// The description of a backup.
@@ -182,41 +272,85 @@ impl ObjectStore {
     /// There is none.
     pub async fn backup(&self, key: &str) -> Result<Backup, Why> {
         let Some(text) = self.read(&format!("{key}.json")).await? else {
-            let found = self.list(key).await?.into_iter().find(|object| object.name == key);
+            let found = self
+                .list(key)
+                .await?
+                .into_iter()
+                .find(|object| object.name == key);
             return found
                 .ok_or_else(|| format!("the bucket has no object {key}"))
                 .and_then(Stored::described)
                 .map_err(Why::Failed);
         };
-        readable(&String::from_utf8_lossy(&text)).map_err(|why| Why::Failed(format!("{key}.json {why}")))
+        readable(&String::from_utf8_lossy(&text))
+            .map_err(|why| Why::Failed(format!("{key}.json {why}")))
     }
 
     /// Reads a backup to its end, and compares its checksum. `to`: a local file for it, with its description.
     ///
     /// # Errors
     /// It is damaged, or the local file cannot be written.
-    pub async fn fetch(&self, key: &str, backup: &Backup, to: Option<&Path>, mut told: impl FnMut(u64)) -> Result<(), Why> {
-        let local =
-            |problem: io::Error| Why::Failed(format!("{} cannot be written: {problem}", to.unwrap_or(Path::new("")).display()));
+    pub async fn fetch(
+        &self,
+        key: &str,
+        backup: &Backup,
+        to: Option<&Path>,
+        mut told: impl FnMut(u64),
+    ) -> Result<(), Why> {
+        let local = |problem: io::Error| {
+            Why::Failed(format!(
+                "{} cannot be written: {problem}",
+                to.unwrap_or(Path::new("")).display()
+            ))
+        };
         let mut part = to.map(Part::create).transpose().map_err(local)?;
-        let response = self.response(Method::GET, &self.bucket.get_object(Some(&self.credentials), key), Bytes::new()).await?;
+        let response = self
+            .response(
+                Method::GET,
+                &self.bucket.get_object(Some(&self.credentials), key),
+                Bytes::new(),
+            )
+            .await?;
         let status = response.status();
         let mut body = response.into_body();
         if !status.is_success() {
-            return Err(words(status, &body.collect().await.map(|answer| answer.to_bytes()).unwrap_or_default()));
+            return Err(words(
+                status,
+                &body
+                    .collect()
+                    .await
+                    .map(|answer| answer.to_bytes())
+                    .unwrap_or_default(),
+            ));
         }
         let (mut digest, mut size) = (Sha256::new(), 0);
-        while let Some(frame) = timeout(LIMIT, body.frame()).await.map_err(|_| Why::TimedOut(LIMIT))? {
-            let frame = frame.map_err(|problem| Why::Failed(format!("the connection to the object store broke: {problem}")))?;
-            let Ok(bytes) = frame.into_data() else { continue };
+        while let Some(frame) = timeout(LIMIT, body.frame())
+            .await
+            .map_err(|_| Why::TimedOut(LIMIT))?
+        {
+            let frame = frame.map_err(|problem| {
+                Why::Failed(format!(
+                    "the connection to the object store broke: {problem}"
+                ))
+            })?;
+            let Ok(bytes) = frame.into_data() else {
+                continue;
+            };
             digest.update(&bytes);
             size += bytes.len() as u64;
             told(size);
-            part.as_mut().map_or(Ok(()), |part| part.file.write_all(&bytes)).map_err(local)?;
+            part.as_mut()
+                .map_or(Ok(()), |part| part.file.write_all(&bytes))
+                .map_err(local)?;
         }
-        backup.dump.compare(key, size, &hex(&digest.finalize())).map_err(Why::Failed)?;
+        backup
+            .dump
+            .compare(key, size, &hex(&digest.finalize()))
+            .map_err(Why::Failed)?;
         if let (Some(part), Some(to)) = (part, to) {
-            part.keep().and_then(|()| describe(to, backup)).map_err(local)?;
+            part.keep()
+                .and_then(|()| describe(to, backup))
+                .map_err(local)?;
         }
         Ok(())
     }
@@ -239,25 +373,42 @@ impl ObjectStore {
             if !status.is_success() {
                 return Err(words(status, &answer));
             }
-            let page = ListObjectsV2::parse_response(&answer)
-                .map_err(|problem| Why::Failed(format!("the list of objects is not readable: {problem}")))?;
+            let page = ListObjectsV2::parse_response(&answer).map_err(|problem| {
+                Why::Failed(format!("the list of objects is not readable: {problem}"))
+            })?;
             found.extend(page.contents);
             next = page.next_continuation_token;
             if next.is_none() {
                 break;
             }
         }
-        let described: BTreeSet<String> =
-            found.iter().filter_map(|object| object.key.strip_suffix(".json").map(str::to_owned)).collect();
+        let described: BTreeSet<String> = found
+            .iter()
+            .filter_map(|object| object.key.strip_suffix(".json").map(str::to_owned))
+            .collect();
         let described = &described;
-        let objects = found.into_iter().filter(|object| !object.key.ends_with(".json")).map(|object| async move {
-            let text = if described.contains(&object.key) { self.read(&format!("{}.json", object.key)).await? } else { None };
-            let backup = text.and_then(|text| readable(&String::from_utf8_lossy(&text)).ok());
-            let modified = object.last_modified.parse();
-            let modified =
-                modified.map_err(|problem| Why::Failed(format!("the time of {} is not readable: {problem}", object.key)))?;
-            Ok::<_, Why>(Stored { backup, ..Stored::new(object.key, object.size, modified) })
-        });
+        let objects = found
+            .into_iter()
+            .filter(|object| !object.key.ends_with(".json"))
+            .map(|object| async move {
+                let text = if described.contains(&object.key) {
+                    self.read(&format!("{}.json", object.key)).await?
+                } else {
+                    None
+                };
+                let backup = text.and_then(|text| readable(&String::from_utf8_lossy(&text)).ok());
+                let modified = object.last_modified.parse();
+                let modified = modified.map_err(|problem| {
+                    Why::Failed(format!(
+                        "the time of {} is not readable: {problem}",
+                        object.key
+                    ))
+                })?;
+                Ok::<_, Why>(Stored {
+                    backup,
+                    ..Stored::new(object.key, object.size, modified)
+                })
+            });
         stream::iter(objects).buffered(AT_ONCE).try_collect().await
     }
 }
@@ -287,10 +438,19 @@ impl Upload<'_> {
 
     async fn send_part(&mut self) -> Result<(), Why> {
         let objects = self.objects;
-        let number =
-            u16::try_from(self.etags.len() + 1).map_err(|_| Why::Failed("the backup is too large for one object".to_owned()))?;
-        let action = objects.bucket.upload_part(Some(&objects.credentials), &self.key, number, &self.id);
-        let (status, etag, answer) = objects.ask(Method::PUT, &action, Bytes::from(std::mem::take(&mut self.part))).await?;
+        let number = u16::try_from(self.etags.len() + 1)
+            .map_err(|_| Why::Failed("the backup is too large for one object".to_owned()))?;
+        let action =
+            objects
+                .bucket
+                .upload_part(Some(&objects.credentials), &self.key, number, &self.id);
+        let (status, etag, answer) = objects
+            .ask(
+                Method::PUT,
+                &action,
+                Bytes::from(std::mem::take(&mut self.part)),
+            )
+            .await?;
         if !status.is_success() {
             return Err(words(status, &answer));
         }
@@ -304,9 +464,17 @@ impl Upload<'_> {
         }
         let objects = self.objects;
         let etags = || self.etags.iter().map(String::as_str);
-        let action = objects.bucket.complete_multipart_upload(Some(&objects.credentials), &self.key, &self.id, etags());
+        let action = objects.bucket.complete_multipart_upload(
+            Some(&objects.credentials),
+            &self.key,
+            &self.id,
+            etags(),
+        );
         let body = Bytes::from(
-            objects.bucket.complete_multipart_upload(Some(&objects.credentials), &self.key, &self.id, etags()).body(),
+            objects
+                .bucket
+                .complete_multipart_upload(Some(&objects.credentials), &self.key, &self.id, etags())
+                .body(),
         );
         let (status, _, answer) = objects.ask(Method::POST, &action, body).await?;
         // The store may find out late that it fails, after the status 200.
@@ -320,7 +488,9 @@ impl Upload<'_> {
 
 /// The error message of the store for a failed request.
 fn words(status: StatusCode, answer: &[u8]) -> Why {
-    let said = find(answer, "Message").or_else(|| find(answer, "Code")).unwrap_or_else(|| status.to_string());
+    let said = find(answer, "Message")
+        .or_else(|| find(answer, "Code"))
+        .unwrap_or_else(|| status.to_string());
     Why::Failed(format!("the object store says: {said}"))
 }
 

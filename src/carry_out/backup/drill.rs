@@ -49,9 +49,20 @@ impl Drill {
     /// # Errors
     /// The pod has no address.
     pub fn new(api: &Api, pod: Pod) -> Result<Self, Why> {
-        let ip = pod.ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?;
-        let pod = PodRef { namespace: api.namespace().to_owned(), name: pod.name, container: CONTAINER.to_owned() };
-        Ok(Self { api: api.without_password(), pod, ip, datadir: None })
+        let ip = pod
+            .ip
+            .ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?;
+        let pod = PodRef {
+            namespace: api.namespace().to_owned(),
+            name: pod.name,
+            container: CONTAINER.to_owned(),
+        };
+        Ok(Self {
+            api: api.without_password(),
+            pod,
+            ip,
+            datadir: None,
+        })
     }
 
     #[must_use]
@@ -85,22 +96,40 @@ impl Drill {
         // Otherwise the configuration of the cluster decides.
         let is_described = backup.dump.sha256.is_some() && backup.method != Method::Offline
             || backup.method == Method::Snapshot && backup.origin.is_some();
-        let lower = if is_described { backup.contents.lower_case_table_names.to_string() } else { String::new() };
-        let from =
-            if let Place::Claim(OnClaim { file: Some(file), .. }) = place { format!("{BACKUPS}/{file}") } else { String::new() };
+        let lower = if is_described {
+            backup.contents.lower_case_table_names.to_string()
+        } else {
+            String::new()
+        };
+        let from = if let Place::Claim(OnClaim {
+            file: Some(file), ..
+        }) = place
+        {
+            format!("{BACKUPS}/{file}")
+        } else {
+            String::new()
+        };
         let own = [
             ("lower", lower.as_str()),
             ("size", &backup.dump.size_bytes.to_string()),
             ("packer", backup.dump.packer()),
             ("from", &from),
-            ("pod", backup.origin.as_ref().map_or("", |origin| &origin.pod)),
-            ("datadir_of_cluster", self.datadir.as_deref().unwrap_or_default()),
+            (
+                "pod",
+                backup.origin.as_ref().map_or("", |origin| &origin.pod),
+            ),
+            (
+                "datadir_of_cluster",
+                self.datadir.as_deref().unwrap_or_default(),
+            ),
         ];
         let script = self.script(&own, call);
         match place {
             Place::Local(file) => send_file(&self.api, &self.pod, &script, file).await,
             Place::Claim(_) | Place::Snapshot(_) => self.run(&script).await.map(drop),
-            Place::Bucket { .. } => Err(Why::Failed(format!("{place} was not copied to this machine"))),
+            Place::Bucket { .. } => Err(Why::Failed(format!(
+                "{place} was not copied to this machine"
+            ))),
         }
     }
 
@@ -123,19 +152,43 @@ impl Drill {
                 .and_then(|count| count.parse().ok())
                 .ok_or_else(|| Why::Failed(format!("the {what} were not counted")))
         };
-        Ok(Inventory { tables: count("tables")?, rows: count("rows")?, position: value(&printed, "position").map(str::to_owned) })
+        Ok(Inventory {
+            tables: count("tables")?,
+            rows: count("rows")?,
+            position: value(&printed, "position").map(str::to_owned),
+        })
     }
 
     /// Applies the changes since the backup, up to and including the second `until`. Returns the last transaction, if there was any.
     ///
     /// # Errors
     /// The binary logs do not contain all of them, or one cannot be applied.
-    pub async fn replay(&self, api: &Api, seen: &Snapshot, backup: &Backup, until: Timestamp) -> Result<Option<Change>, Why> {
-        let Window { ordinal, since } = window(seen, backup, until).map_err(|failure| Why::Failed(failure.message))?;
+    pub async fn replay(
+        &self,
+        api: &Api,
+        seen: &Snapshot,
+        backup: &Backup,
+        until: Timestamp,
+    ) -> Result<Option<Change>, Why> {
+        let Window { ordinal, since } =
+            window(seen, backup, until).map_err(|failure| Why::Failed(failure.message))?;
         // The program stops before the first event at this time.
-        let end = until.checked_add(Span::new().seconds(1)).unwrap_or(until).strftime("%F %T").to_string();
-        let told = self.load_from(api, seen, ordinal, &[("since", &since), ("until", &end)], "replay").await?;
-        let last: Option<Change> = value(&told, "backup ends with").and_then(|line| line.parse().ok());
+        let end = until
+            .checked_add(Span::new().seconds(1))
+            .unwrap_or(until)
+            .strftime("%F %T")
+            .to_string();
+        let told = self
+            .load_from(
+                api,
+                seen,
+                ordinal,
+                &[("since", &since), ("until", &end)],
+                "replay",
+            )
+            .await?;
+        let last: Option<Change> =
+            value(&told, "backup ends with").and_then(|line| line.parse().ok());
         if let Some(last) = last.filter(|last| last.at > backup.as_of()) {
             return Err(Why::Failed(format!(
                 "the binary logs of {} belong to another cluster: there, {since} is from {}, after the backup was made",
@@ -156,17 +209,32 @@ impl Drill {
         call: &str,
     ) -> Result<String, Why> {
         let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
-        let ip = seen.members.get(&ordinal).and_then(|member| member.pod.as_ref()?.ip.as_deref());
-        let listen = listens_to(ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?);
+        let ip = seen
+            .members
+            .get(&ordinal)
+            .and_then(|member| member.pod.as_ref()?.ip.as_deref());
+        let listen =
+            listens_to(ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?);
         let to = way_to(&self.ip);
         let own = [own, &[("to", &to), ("packer", PACKER)]].concat();
-        let gives = Side { pod: &pod, script: in_pod::script(api, &own, &[COPY, SEND], call) };
-        let takes = Side { pod: &self.pod, script: self.script(&[("listen", &listen), ("packer", PACKER)], "load") };
+        let gives = Side {
+            pod: &pod,
+            script: in_pod::script(api, &own, &[COPY, SEND], call),
+        };
+        let takes = Side {
+            pod: &self.pod,
+            script: self.script(&[("listen", &listen), ("packer", PACKER)], "load"),
+        };
         Ok(relay(&self.api, &gives, &takes).await?.0)
     }
 
     pub(super) fn script(&self, own: &[(&str, &str)], call: &str) -> String {
-        in_pod::script(&self.api, &[&[("volume", DRILL)], own].concat(), &[LOAD, FILES, SERVER], call)
+        in_pod::script(
+            &self.api,
+            &[&[("volume", DRILL)], own].concat(),
+            &[LOAD, FILES, SERVER],
+            call,
+        )
     }
 
     pub(super) async fn run(&self, script: &str) -> Result<String, Why> {

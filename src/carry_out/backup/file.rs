@@ -24,7 +24,11 @@ impl Part {
         // It contains everything that the databases do.
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        Ok(Self { file: options.open(&path)?, path, complete: complete.to_owned() })
+        Ok(Self {
+            file: options.open(&path)?,
+            path,
+            complete: complete.to_owned(),
+        })
     }
 
     pub(super) fn keep(mut self) -> io::Result<()> {
@@ -54,7 +58,10 @@ fn with(path: &Path, extension: &str) -> PathBuf {
 /// # Errors
 /// It cannot be written.
 pub fn describe(file: &Path, backup: &Backup) -> io::Result<()> {
-    fs::write(with(file, ".json"), serde_json::to_string_pretty(backup)? + "\n")
+    fs::write(
+        with(file, ".json"),
+        serde_json::to_string_pretty(backup)? + "\n",
+    )
 }
 
 /// Deletes a backup and its description, as far as they are there.
@@ -71,17 +78,28 @@ pub fn described(file: &Path) -> Result<Backup, String> {
     let path = with(file, ".json");
     match fs::read_to_string(&path) {
         Ok(text) => readable(&text).map_err(|why| format!("{} {why}", path.display())),
-        Err(problem) if problem.kind() == io::ErrorKind::NotFound => {
-            stored(file).map_err(|problem| format!("{} cannot be read: {problem}", file.display()))?.described()
-        }
+        Err(problem) if problem.kind() == io::ErrorKind::NotFound => stored(file)
+            .map_err(|problem| format!("{} cannot be read: {problem}", file.display()))?
+            .described(),
         Err(problem) => Err(format!("{} cannot be read: {problem}", path.display())),
     }
 }
 
 fn stored(file: &Path) -> io::Result<Stored> {
-    let (metadata, name) = (fs::metadata(file)?, file.file_name().unwrap_or_default().to_string_lossy().into_owned());
-    let modified = Timestamp::try_from(metadata.modified()?).and_then(|at| Timestamp::from_second(at.as_second()));
-    Ok(Stored::new(name, metadata.len(), modified.map_err(io::Error::other)?))
+    let (metadata, name) = (
+        fs::metadata(file)?,
+        file.file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned(),
+    );
+    let modified = Timestamp::try_from(metadata.modified()?)
+        .and_then(|at| Timestamp::from_second(at.as_second()));
+    Ok(Stored::new(
+        name,
+        metadata.len(),
+        modified.map_err(io::Error::other)?,
+    ))
 }
 
 /// The backups in a folder, and files with the names of backups.
@@ -92,9 +110,16 @@ pub fn all(folder: &Path) -> io::Result<Vec<Stored>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        let Some(file) = stored(&path).ok().filter(|file| path.is_file() && !file.name.ends_with(".json")) else { continue };
+        let Some(file) = stored(&path)
+            .ok()
+            .filter(|file| path.is_file() && !file.name.ends_with(".json"))
+        else {
+            continue;
+        };
         // Other programs write such files, too.
-        let backup = fs::read_to_string(with(&path, ".json")).ok().and_then(|text| readable(&text).ok());
+        let backup = fs::read_to_string(with(&path, ".json"))
+            .ok()
+            .and_then(|text| readable(&text).ok());
         if backup.is_some() || method_by_name(&file.name).is_some() {
             found.push(Stored { backup, ..file });
         }
@@ -108,6 +133,7 @@ pub fn all(folder: &Path) -> io::Result<Vec<Stored>> {
 /// It is not, or cannot be read; as one sentence.
 pub fn intact(file: &Path, dump: &Dump) -> Result<(), String> {
     let read = File::open(file).and_then(|mut file| checksum(&mut file));
-    let (size, sha256) = read.map_err(|problem| format!("{} cannot be read: {problem}", file.display()))?;
+    let (size, sha256) =
+        read.map_err(|problem| format!("{} cannot be read: {problem}", file.display()))?;
     dump.compare(file.display(), size, &sha256)
 }

@@ -63,9 +63,16 @@ pub async fn contents(api: &Api, pod: &PodRef, awaited: &Awaited) -> Result<Cont
         // The next query waits.
         Awaited::Members => drop(connection.tell("SET SESSION wsrep_sync_wait = 1").await?),
         Awaited::Position(position) => {
-            let rows = connection.tell(&format!("SELECT MASTER_GTID_WAIT('{position}', {CATCHES_UP})")).await?;
+            let rows = connection
+                .tell(&format!(
+                    "SELECT MASTER_GTID_WAIT('{position}', {CATCHES_UP})"
+                ))
+                .await?;
             if rows.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
-                let why = format!("{} has not applied {position} of its primary within {CATCHES_UP} s", pod.name);
+                let why = format!(
+                    "{} has not applied {position} of its primary within {CATCHES_UP} s",
+                    pod.name
+                );
                 return Err(Denied::Refused(why));
             }
         }
@@ -75,8 +82,16 @@ pub async fn contents(api: &Api, pod: &PodRef, awaited: &Awaited) -> Result<Cont
     connection.end();
     let database = |row: Vec<Option<String>>| {
         let mut fields = row.into_iter().flatten();
-        let (name, tables, bytes) = (fields.next()?, fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-        Some(Database { name, tables, data_bytes: Some(bytes) })
+        let (name, tables, bytes) = (
+            fields.next()?,
+            fields.next()?.parse().ok()?,
+            fields.next()?.parse().ok()?,
+        );
+        Some(Database {
+            name,
+            tables,
+            data_bytes: Some(bytes),
+        })
     };
     let contents = || {
         let lower_case_table_names = lower.first()?.first()?.as_deref()?.parse().ok()?;
@@ -92,24 +107,55 @@ pub async fn contents(api: &Api, pod: &PodRef, awaited: &Awaited) -> Result<Cont
 /// The names of the scheduled events that run, on whichever server. Those of a server that cannot be asked are missing.
 pub async fn events(api: &Api, seen: &Snapshot) -> Vec<String> {
     let is_source = |server: &Server| server.channels.is_empty();
-    let sources = seen.members.iter().filter(|(_, member)| member.server.known().is_ok_and(is_source));
+    let sources = seen
+        .members
+        .iter()
+        .filter(|(_, member)| member.server.known().is_ok_and(is_source));
     let running = sources.map(async |(ordinal, _)| {
-        let mut connection = Connection::open(api, &PodRef::of(&seen.objects.stateful_set, *ordinal)).await.ok()?;
-        let rows = connection.tell("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'").await.ok()?;
+        let mut connection =
+            Connection::open(api, &PodRef::of(&seen.objects.stateful_set, *ordinal))
+                .await
+                .ok()?;
+        let rows = connection
+            .tell("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
+            .await
+            .ok()?;
         connection.end();
-        Some(rows.into_iter().flatten().flatten().collect::<Vec<String>>())
+        Some(
+            rows.into_iter()
+                .flatten()
+                .flatten()
+                .collect::<Vec<String>>(),
+        )
     });
-    join_all(running).await.into_iter().flatten().flatten().collect()
+    join_all(running)
+        .await
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect()
 }
 
 /// A `sed` program that enables these events in a dump of a server that has them disabled.
 fn enabling(events: &[String]) -> String {
-    let escaped = |letter: char| "/\\.*[]^$".contains(letter).then_some('\\').into_iter().chain([letter]);
+    let escaped = |letter: char| {
+        "/\\.*[]^$"
+            .contains(letter)
+            .then_some('\\')
+            .into_iter()
+            .chain([letter])
+    };
     let one = |name: &String| {
         let name: String = name.chars().flat_map(escaped).collect();
-        format!("/^\\/\\*!50106 CREATE\\*\\/ .* EVENT `{name}` ON SCHEDULE /s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /\n")
+        format!(
+            "/^\\/\\*!50106 CREATE\\*\\/ .* EVENT `{name}` ON SCHEDULE /s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /\n"
+        )
     };
-    events.iter().filter(|name| !name.contains('\n')).map(one).collect()
+    events
+        .iter()
+        .filter(|name| !name.contains('\n'))
+        .map(one)
+        .collect()
 }
 
 /// A server that is backed up.
@@ -153,9 +199,18 @@ impl<'a> Order<'a> {
     /// Its server is not known.
     pub fn of(api: &'a Api, seen: &Snapshot, ordinal: Ordinal, clock: Clock) -> Result<Self, Why> {
         let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
-        let ip = seen.members.get(&ordinal).and_then(|member| member.pod.as_ref()?.ip.clone());
-        let server = seen.members.get(&ordinal).map(|member| member.server.known()).transpose().map_err(Clone::clone)?;
-        let server = server.ok_or_else(|| Why::NotRunning(format!("there is no pod {}", pod.name)))?;
+        let ip = seen
+            .members
+            .get(&ordinal)
+            .and_then(|member| member.pod.as_ref()?.ip.clone());
+        let server = seen
+            .members
+            .get(&ordinal)
+            .map(|member| member.server.known())
+            .transpose()
+            .map_err(Clone::clone)?;
+        let server =
+            server.ok_or_else(|| Why::NotRunning(format!("there is no pod {}", pod.name)))?;
         let origin = Origin {
             namespace: seen.target.namespace.clone(),
             name: seen.target.name.clone(),
@@ -191,7 +246,10 @@ impl<'a> Order<'a> {
         let backup = self.described(began, sent);
         match to {
             To::Local(file) => describe(file, &backup).map_err(|problem| {
-                Why::Failed(format!("{} is complete, but its description cannot be written: {problem}", file.display()))
+                Why::Failed(format!(
+                    "{} is complete, but its description cannot be written: {problem}",
+                    file.display()
+                ))
             })?,
             To::Claim(store, file) => store.keep(file, &backup).await?,
             To::Bucket(objects, key) => objects.describe(key, &backup).await?,
@@ -217,10 +275,19 @@ impl<'a> Order<'a> {
 
     /// The script that sends the backup. `to`: the address for `socat`; empty: it is printed.
     fn script(&self, to: &str) -> String {
-        let position = if self.has_binlog { "--master-data=2 --gtid" } else { "" };
+        let position = if self.has_binlog {
+            "--master-data=2 --gtid"
+        } else {
+            ""
+        };
         let call = match self.method {
             Method::Logical => {
-                let names: Vec<String> = self.contents.databases.iter().map(|database| quoted(&database.name)).collect();
+                let names: Vec<String> = self
+                    .contents
+                    .databases
+                    .iter()
+                    .map(|database| quoted(&database.name))
+                    .collect();
                 format!("dump {}", names.join(" "))
             }
             Method::Physical | Method::Snapshot | Method::Offline => "copy".to_owned(),
@@ -228,7 +295,12 @@ impl<'a> Order<'a> {
         let enabling = enabling(&self.contents.events);
         in_pod::script(
             self.api,
-            &[("position", position), ("to", to), ("packer", ""), ("enabling", &enabling)],
+            &[
+                ("position", position),
+                ("to", to),
+                ("packer", ""),
+                ("enabling", &enabling),
+            ],
             &[COPY, SEND],
             &call,
         )
@@ -236,7 +308,8 @@ impl<'a> Order<'a> {
 
     /// The file appears when it is complete.
     async fn receive(&self, file: &Path, mut told: impl FnMut(u64)) -> Result<Sent, Why> {
-        let local = |problem| Why::Failed(format!("{} cannot be written: {problem}", file.display()));
+        let local =
+            |problem| Why::Failed(format!("{} cannot be written: {problem}", file.display()));
         let mut part = Part::create(file).map_err(local)?;
         let (script, mut size) = (self.script(""), 0);
         let taken = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
@@ -253,15 +326,25 @@ impl<'a> Order<'a> {
 
 impl Order<'_> {
     /// The object appears when it is complete.
-    async fn upload(&self, objects: &ObjectStore, key: &str, mut told: impl FnMut(u64)) -> Result<Sent, Why> {
+    async fn upload(
+        &self,
+        objects: &ObjectStore,
+        key: &str,
+        mut told: impl FnMut(u64),
+    ) -> Result<Sent, Why> {
         let mut upload = objects.upload(key).await?;
         let (script, mut size) = (self.script(""), 0);
         let taken = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
             size += bytes.len() as u64;
             told(size);
-            upload.write(bytes).await.map_err(|why| io::Error::other(why.to_string()))
+            upload
+                .write(bytes)
+                .await
+                .map_err(|why| io::Error::other(why.to_string()))
         });
-        let Received { size, sha256, said } = taken.await.map_err(|cut| cut.why(|problem| Why::Failed(problem.to_string())))?;
+        let Received { size, sha256, said } = taken
+            .await
+            .map_err(|cut| cut.why(|problem| Why::Failed(problem.to_string())))?;
         upload.complete().await?;
         Sent::new(&said, size, sha256)
     }
@@ -271,12 +354,21 @@ impl Sent {
     /// `said`: the values that the sending script printed.
     fn new(said: &str, size_bytes: u64, sha256: String) -> Result<Self, Why> {
         let compression = value(said, "compression").and_then(Compression::of);
-        let compression = compression.ok_or_else(|| Why::Failed("the compression of the backup is unknown".to_owned()))?;
-        let ended = value(said, "clock").and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
-        let left_out =
-            said.lines().filter_map(|line| line.strip_prefix("kubectl-mariadb: left out ")).map(str::to_owned).collect();
+        let compression = compression
+            .ok_or_else(|| Why::Failed("the compression of the backup is unknown".to_owned()))?;
+        let ended =
+            value(said, "clock").and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
+        let left_out = said
+            .lines()
+            .filter_map(|line| line.strip_prefix("kubectl-mariadb: left out "))
+            .map(str::to_owned)
+            .collect();
         Ok(Self {
-            dump: Dump { compression: Some(compression), size_bytes, sha256: Some(sha256) },
+            dump: Dump {
+                compression: Some(compression),
+                size_bytes,
+                sha256: Some(sha256),
+            },
             left_out,
             gtid: gtid(said),
             ended,
@@ -296,7 +388,12 @@ fn second(clock: Clock) -> Timestamp {
 /// Why it was not run to its end.
 pub async fn load(api: &Api, pod: &PodRef, dump: &Dump, file: &Path) -> Result<(), Why> {
     let size = dump.size_bytes.to_string();
-    let script = in_pod::script(api, &[("size", &size), ("packer", dump.packer())], &[LOAD], "load");
+    let script = in_pod::script(
+        api,
+        &[("size", &size), ("packer", dump.packer())],
+        &[LOAD],
+        "load",
+    );
     send_file(api, pod, &script, file).await
 }
 
@@ -304,11 +401,16 @@ pub async fn load(api: &Api, pod: &PodRef, dump: &Dump, file: &Path) -> Result<(
 async fn send_file(api: &Api, pod: &PodRef, script: &str, file: &Path) -> Result<(), Why> {
     let local = |problem| Why::Failed(format!("{} cannot be read: {problem}", file.display()));
     let mut read = File::open(file).map_err(local)?;
-    send(api, pod, script, &mut read, in_pod::DONE).await.map_err(|cut| cut.why(local))
+    send(api, pod, script, &mut read, in_pod::DONE)
+        .await
+        .map_err(|cut| cut.why(local))
 }
 
 /// In a comment of a dump: `-- SET GLOBAL gtid_slave_pos='0-100-7';`.
 fn gtid(said: &str) -> Option<String> {
     let (_, after) = said.split_once("gtid_slave_pos='")?;
-    after.split_once('\'').map(|(position, _)| position.to_owned()).filter(|position| !position.is_empty())
+    after
+        .split_once('\'')
+        .map(|(position, _)| position.to_owned())
+        .filter(|position| !position.is_empty())
 }

@@ -20,11 +20,20 @@ use super::{Order, To, contents, events, load};
 
 impl Hands<'_> {
     /// Makes all `ordinals` read-only or writable, at the same time.
-    pub(in crate::carry_out) async fn seal(&self, seen: &Snapshot, ordinals: &[Ordinal], read_only: bool) -> Result<(), Denied> {
+    pub(in crate::carry_out) async fn seal(
+        &self,
+        seen: &Snapshot,
+        ordinals: &[Ordinal],
+        read_only: bool,
+    ) -> Result<(), Denied> {
         let set = &seen.objects.stateful_set;
         let one = async |ordinal: &Ordinal| {
             let pod = PodRef::of(set, *ordinal);
-            if read_only { close(self.api, &pod).await } else { open(self.api, &pod).await }
+            if read_only {
+                close(self.api, &pod).await
+            } else {
+                open(self.api, &pod).await
+            }
         };
         try_join_all(ordinals.iter().map(one)).await.map(drop)
     }
@@ -39,16 +48,34 @@ impl Hands<'_> {
     ) -> Result<Saved, Denied> {
         let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
         let mut there = contents(self.api, &pod, &Awaited::Nothing).await?;
-        there.databases.retain(|database| names.contains(&database.name));
+        there
+            .databases
+            .retain(|database| names.contains(&database.name));
         if there.databases.is_empty() {
-            return Ok(Saved { dump: None, databases: Vec::new() });
+            return Ok(Saved {
+                dump: None,
+                databases: Vec::new(),
+            });
         }
-        let names = there.databases.iter().map(|database| database.name.clone()).collect();
+        let names = there
+            .databases
+            .iter()
+            .map(|database| database.name.clone())
+            .collect();
         let failed = |why: Why| Denied::Refused(why.to_string());
         there.events = events(self.api, seen).await;
-        let order = Order { contents: there, ..Order::of(self.api, seen, ordinal, self.clock).map_err(failed)? };
-        let backup = order.make(To::Local(Path::new(file)), |_| {}).await.map_err(failed)?;
-        Ok(Saved { dump: Some(backup.dump), databases: names })
+        let order = Order {
+            contents: there,
+            ..Order::of(self.api, seen, ordinal, self.clock).map_err(failed)?
+        };
+        let backup = order
+            .make(To::Local(Path::new(file)), |_| {})
+            .await
+            .map_err(failed)?;
+        Ok(Saved {
+            dump: Some(backup.dump),
+            databases: names,
+        })
     }
 
     /// Drops databases, and loads a dump. All others follow by replication.
@@ -61,8 +88,10 @@ impl Hands<'_> {
         drops: &[String],
     ) -> Result<(), Denied> {
         let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
-        let drops: Vec<String> =
-            drops.iter().map(|name| format!("DROP DATABASE IF EXISTS `{}`", name.replace('`', "``"))).collect();
+        let drops: Vec<String> = drops
+            .iter()
+            .map(|name| format!("DROP DATABASE IF EXISTS `{}`", name.replace('`', "``")))
+            .collect();
         if !drops.is_empty() {
             told(self.api, &pod, &drops).await?;
         }
@@ -71,12 +100,20 @@ impl Hands<'_> {
             let mut connection = Connection::open(self.api, &pod).await?;
             release(&mut connection).await?;
             connection.end();
-            load(self.api, &pod, dump, Path::new(file)).await.map_err(|why| Denied::Refused(why.to_string()))?;
+            load(self.api, &pod, dump, Path::new(file))
+                .await
+                .map_err(|why| Denied::Refused(why.to_string()))?;
         }
         let there = contents(self.api, &pod, &Awaited::Nothing).await?.databases;
-        match names.iter().find(|name| !there.iter().any(|database| database.name == **name)) {
+        match names
+            .iter()
+            .find(|name| !there.iter().any(|database| database.name == **name))
+        {
             None => Ok(()),
-            Some(missing) => Err(Denied::Refused(format!("{} has no database {missing} after the dump was loaded", pod.name))),
+            Some(missing) => Err(Denied::Refused(format!(
+                "{} has no database {missing} after the dump was loaded",
+                pod.name
+            ))),
         }
     }
 }

@@ -26,7 +26,11 @@ const BLOCKS: Duration = Duration::from_secs(60);
 /// The lock ends with the session, and the server ends the session of a client that has vanished.
 const SESSION: &str = "SET SESSION lock_wait_timeout = 10, wait_timeout = 20";
 /// Without the flush, only the binary log would show that the last transactions were committed.
-const LOCK: [&str; 3] = ["BACKUP STAGE START", "BACKUP STAGE BLOCK_COMMIT", "FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS"];
+const LOCK: [&str; 3] = [
+    "BACKUP STAGE START",
+    "BACKUP STAGE BLOCK_COMMIT",
+    "FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS",
+];
 /// Times in binary logs are those of the server.
 const POSITION: &str = "SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos, @@GLOBAL.gtid_binlog_pos, (SELECT VARIABLE_VALUE FROM \
                         information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED')";
@@ -47,14 +51,26 @@ impl<'a> NewSnapshot<'a> {
     /// `class`: the VolumeSnapshotClass, if not the default one. `check`: the pause between two checks.
     #[must_use]
     pub const fn new(api: &'a Api, name: &'a str, class: Option<&'a str>, check: Duration) -> Self {
-        Self { api, name, class, check, open: RefCell::new(None) }
+        Self {
+            api,
+            name,
+            class,
+            check,
+            open: RefCell::new(None),
+        }
     }
 
     /// Takes it of the PVC `claim`, which contains `datadir`.
     ///
     /// # Errors
     /// Why there is no such backup.
-    pub async fn take(&self, order: &Order<'_>, claim: &str, datadir: &str, mut told: impl FnMut(&str)) -> Result<Backup, Why> {
+    pub async fn take(
+        &self,
+        order: &Order<'_>,
+        claim: &str,
+        datadir: &str,
+        mut told: impl FnMut(&str),
+    ) -> Result<Backup, Why> {
         self.create(claim, true).await?;
         let script = in_pod::plain_script(&[("datadir", datadir)], &[], SYNC);
         let sync = || in_pod::printed(self.api, &order.pod, &script, BLOCKS);
@@ -75,9 +91,17 @@ impl<'a> NewSnapshot<'a> {
         };
         let backup = timeout(BLOCKS, locked).await;
         connection.end();
-        let late = |_| Why::Failed(format!("the storage has not taken the snapshot within {} s", BLOCKS.as_secs()));
+        let late = |_| {
+            Why::Failed(format!(
+                "the storage has not taken the snapshot within {} s",
+                BLOCKS.as_secs()
+            ))
+        };
         let backup = backup.map_err(late)??;
-        told(&format!("the snapshot is taken, and {} commits again; waiting until it is ready to use", order.pod.name));
+        told(&format!(
+            "the snapshot is taken, and {} commits again; waiting until it is ready to use",
+            order.pod.name
+        ));
         self.complete(backup).await
     }
 
@@ -91,15 +115,31 @@ impl<'a> NewSnapshot<'a> {
         if let Some(class) = self.class {
             object["spec"]["volumeSnapshotClassName"] = json!(class);
         }
-        let made = create(self.api, Resource::VolumeSnapshots, self.api.namespace(), &object, dry_run).await.map_err(unserved)?;
+        let made = create(
+            self.api,
+            Resource::VolumeSnapshots,
+            self.api.namespace(),
+            &object,
+            dry_run,
+        )
+        .await
+        .map_err(unserved)?;
         Ok(made["metadata"]["uid"].as_str().map(str::to_owned))
     }
 
     async fn read(&self) -> Result<Value, Why> {
-        let object = read(self.api, Resource::VolumeSnapshots, self.api.namespace(), self.name).await?;
+        let object = read(
+            self.api,
+            Resource::VolumeSnapshots,
+            self.api.namespace(),
+            self.name,
+        )
+        .await?;
         match object["status"]["error"]["message"].as_str() {
             // The snapshot controller also reports its own conflicts, after which it tries again.
-            Some(why) if !why.contains("the object has been modified") => Err(Why::Failed(why.to_owned())),
+            Some(why) if !why.contains("the object has been modified") => {
+                Err(Why::Failed(why.to_owned()))
+            }
             _ => Ok(object),
         }
     }
@@ -114,7 +154,14 @@ impl<'a> NewSnapshot<'a> {
         let text = Some(json!(backup).to_string()).filter(|text| text.len() <= LONGEST);
         let text = text.unwrap_or_else(|| json!(backup.without_databases()).to_string());
         let patch = json!({"metadata": {"uid": self.open.borrow().clone(), "annotations": {DESCRIPTION: text}}});
-        merge(self.api, Resource::VolumeSnapshots, self.api.namespace(), self.name, &patch).await?;
+        merge(
+            self.api,
+            Resource::VolumeSnapshots,
+            self.api.namespace(),
+            self.name,
+            &patch,
+        )
+        .await?;
         self.open.take();
         Ok(backup)
     }
@@ -122,7 +169,15 @@ impl<'a> NewSnapshot<'a> {
     /// Deletes it unless it is complete. If that fails, it is listed as incomplete.
     pub async fn abandon(&self) {
         if let Some(uid) = self.open.take() {
-            let _ = delete(self.api, Resource::VolumeSnapshots, self.api.namespace(), self.name, &uid, false).await;
+            let _ = delete(
+                self.api,
+                Resource::VolumeSnapshots,
+                self.api.namespace(),
+                self.name,
+                &uid,
+                false,
+            )
+            .await;
         }
     }
 }
@@ -131,18 +186,48 @@ impl<'a> NewSnapshot<'a> {
 async fn lock(order: &Order<'_>, connection: &mut Connection) -> Result<Backup, Why> {
     let began = second(order.clock);
     for statement in [SESSION].into_iter().chain(LOCK) {
-        let unlocked = |denied| Why::Failed(format!("commits on {} could not be blocked: {}", order.pod.name, Why::from(denied)));
+        let unlocked = |denied| {
+            Why::Failed(format!(
+                "commits on {} could not be blocked: {}",
+                order.pod.name,
+                Why::from(denied)
+            ))
+        };
         connection.tell(statement).await.map_err(unlocked)?;
     }
     let rows = connection.tell(POSITION).await?;
     let Some([Some(clock), current, logged, seqno]) = rows.first().map(Vec::as_slice) else {
-        return Err(Why::Failed(format!("{} did not report its position", order.pod.name)));
+        return Err(Why::Failed(format!(
+            "{} did not report its position",
+            order.pod.name
+        )));
     };
-    let gtid = if order.galera_position.is_some() { logged } else { current }.clone().filter(|gtid| !gtid.is_empty());
-    let ended = clock.parse().ok().and_then(|clock| jiff::Timestamp::from_second(clock).ok());
-    let sent = Sent { dump: Dump { compression: None, size_bytes: 0, sha256: None }, left_out: Vec::new(), gtid, ended };
+    let gtid = if order.galera_position.is_some() {
+        logged
+    } else {
+        current
+    }
+    .clone()
+    .filter(|gtid| !gtid.is_empty());
+    let ended = clock
+        .parse()
+        .ok()
+        .and_then(|clock| jiff::Timestamp::from_second(clock).ok());
+    let sent = Sent {
+        dump: Dump {
+            compression: None,
+            size_bytes: 0,
+            sha256: None,
+        },
+        left_out: Vec::new(),
+        gtid,
+        ended,
+    };
     let seqno = seqno.as_deref().and_then(|seqno| seqno.parse().ok());
-    Ok(Backup { galera_position: order.galera_position.map(|at| Position { seqno, ..at }), ..order.described(began, sent) })
+    Ok(Backup {
+        galera_position: order.galera_position.map(|at| Position { seqno, ..at }),
+        ..order.described(began, sent)
+    })
 }
 
 fn unserved(denied: Denied) -> Why {
@@ -165,11 +250,24 @@ fn size(object: &Value) -> u64 {
 
 fn stored(object: &Value) -> Option<Stored> {
     let (metadata, is_ready) = (&object["metadata"], object["status"]["readyToUse"] == true);
-    let modified = object["status"]["creationTime"].as_str().or(metadata["creationTimestamp"].as_str())?.parse().ok()?;
-    let backup = metadata["annotations"][DESCRIPTION].as_str().and_then(|text| readable(text).ok()).filter(|_| is_ready);
+    let modified = object["status"]["creationTime"]
+        .as_str()
+        .or(metadata["creationTimestamp"].as_str())?
+        .parse()
+        .ok()?;
+    let backup = metadata["annotations"][DESCRIPTION]
+        .as_str()
+        .and_then(|text| readable(text).ok())
+        .filter(|_| is_ready);
     // Without a description, the lock may have ended before the snapshot was taken.
     let is_cut = !is_ready || backup.is_none() && !metadata["annotations"][DESCRIPTION].is_null();
-    Some(Stored { name: metadata["name"].as_str()?.to_owned(), size_bytes: size(object), modified, backup, is_cut })
+    Some(Stored {
+        name: metadata["name"].as_str()?.to_owned(),
+        size_bytes: size(object),
+        modified,
+        backup,
+        is_cut,
+    })
 }
 
 /// The VolumeSnapshots of the namespace.
@@ -177,7 +275,12 @@ fn stored(object: &Value) -> Option<Stored> {
 /// # Errors
 /// They cannot be listed.
 pub async fn list(api: &Api) -> Result<Vec<Stored>, Why> {
-    Ok(read_all(api, Resource::VolumeSnapshots, api.namespace()).await.map_err(unserved)?.iter().filter_map(stored).collect())
+    Ok(read_all(api, Resource::VolumeSnapshots, api.namespace())
+        .await
+        .map_err(unserved)?
+        .iter()
+        .filter_map(stored)
+        .collect())
 }
 
 /// The description of one, also of another program.
@@ -185,14 +288,40 @@ pub async fn list(api: &Api) -> Result<Vec<Stored>, Why> {
 /// # Errors
 /// There is none, or it is incomplete.
 pub async fn described(api: &Api, name: &str) -> Result<Backup, Why> {
-    let missing = || Why::Failed(format!("there is no VolumeSnapshot {name} in namespace {}", api.namespace()));
+    let missing = || {
+        Why::Failed(format!(
+            "there is no VolumeSnapshot {name} in namespace {}",
+            api.namespace()
+        ))
+    };
     let object = read(api, Resource::VolumeSnapshots, api.namespace(), name).await;
-    let object = object.map_err(|denied| if denied == Denied::Gone { missing() } else { denied.into() })?;
-    match stored(&object).ok_or_else(missing)? {
-        Stored { backup: Some(backup), .. } => Ok(backup),
-        Stored { is_cut: true, .. } => Err(Why::Failed(format!("the VolumeSnapshot {name} is incomplete, or not ready to use"))),
-        Stored { modified, size_bytes, .. } => {
-            Ok(Backup::new(Method::Snapshot, modified, Dump { compression: None, size_bytes, sha256: None }))
+    let object = object.map_err(|denied| {
+        if denied == Denied::Gone {
+            missing()
+        } else {
+            denied.into()
         }
+    })?;
+    match stored(&object).ok_or_else(missing)? {
+        Stored {
+            backup: Some(backup),
+            ..
+        } => Ok(backup),
+        Stored { is_cut: true, .. } => Err(Why::Failed(format!(
+            "the VolumeSnapshot {name} is incomplete, or not ready to use"
+        ))),
+        Stored {
+            modified,
+            size_bytes,
+            ..
+        } => Ok(Backup::new(
+            Method::Snapshot,
+            modified,
+            Dump {
+                compression: None,
+                size_bytes,
+                sha256: None,
+            },
+        )),
     }
 }

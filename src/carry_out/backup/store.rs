@@ -36,15 +36,31 @@ impl<'a> Store<'a> {
     /// # Errors
     /// The pod has no address.
     pub fn new(api: &'a Api, pod: Pod) -> Result<Self, Why> {
-        let ip = pod.ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?;
+        let ip = pod
+            .ip
+            .ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?;
         let namespace = api.namespace().to_owned();
-        Ok(Self { ip, ..Self::at(api, PodRef { namespace, name: pod.name, container: CONTAINER.to_owned() }) })
+        Ok(Self {
+            ip,
+            ..Self::at(
+                api,
+                PodRef {
+                    namespace,
+                    name: pod.name,
+                    container: CONTAINER.to_owned(),
+                },
+            )
+        })
     }
 
     /// A pod from which backups are only read.
     #[must_use]
     pub const fn at(api: &'a Api, pod: PodRef) -> Self {
-        Self { api, pod, ip: String::new() }
+        Self {
+            api,
+            pod,
+            ip: String::new(),
+        }
     }
 
     /// The newest files.
@@ -52,7 +68,9 @@ impl<'a> Store<'a> {
     /// # Errors
     /// They cannot be listed.
     pub async fn files(&self) -> Result<Vec<Stored>, Why> {
-        let printed = self.run(&[("file", ""), ("most", &MOST.to_string())], "list", BRIEF).await?;
+        let printed = self
+            .run(&[("file", ""), ("most", &MOST.to_string())], "list", BRIEF)
+            .await?;
         Ok(stored(&printed))
     }
 
@@ -63,9 +81,15 @@ impl<'a> Store<'a> {
     pub async fn intact(&self, file: &str) -> Result<Backup, Why> {
         let backup = self.backup(file).await?;
         if backup.dump.sha256.is_some() {
-            let printed = self.run(&[("file", file)], "sum", HelperKind::Store.lifetime()).await?;
-            let (size, sha256) = measured(&printed).ok_or_else(|| Why::Failed(format!("the checksum of {file} is unknown")))?;
-            backup.dump.compare(file, size, &sha256).map_err(Why::Failed)?;
+            let printed = self
+                .run(&[("file", file)], "sum", HelperKind::Store.lifetime())
+                .await?;
+            let (size, sha256) = measured(&printed)
+                .ok_or_else(|| Why::Failed(format!("the checksum of {file} is unknown")))?;
+            backup
+                .dump
+                .compare(file, size, &sha256)
+                .map_err(Why::Failed)?;
         }
         Ok(backup)
     }
@@ -76,7 +100,8 @@ impl<'a> Store<'a> {
     /// There is none.
     pub async fn backup(&self, file: &str) -> Result<Backup, Why> {
         let found = stored(&self.run(&[("file", file)], "list", BRIEF).await?).pop();
-        let found = found.ok_or_else(|| Why::Failed(format!("there is no file {file} on this volume")))?;
+        let found =
+            found.ok_or_else(|| Why::Failed(format!("there is no file {file} on this volume")))?;
         found.described().map_err(Why::Failed)
     }
 
@@ -84,7 +109,12 @@ impl<'a> Store<'a> {
     ///
     /// # Errors
     /// It did not arrive whole, or the local file cannot be written.
-    pub async fn fetch(&self, file: &str, to: &Path, mut told: impl FnMut(u64)) -> Result<Backup, Why> {
+    pub async fn fetch(
+        &self,
+        file: &str,
+        to: &Path,
+        mut told: impl FnMut(u64),
+    ) -> Result<Backup, Why> {
         let backup = self.backup(file).await?;
         let local = |problem| Why::Failed(format!("{} cannot be written: {problem}", to.display()));
         let mut part = Part::create(to).map_err(local)?;
@@ -95,22 +125,42 @@ impl<'a> Store<'a> {
             std::io::Write::write_all(&mut part.file, bytes)
         });
         let received = received.await.map_err(|cut| cut.why(local))?;
-        backup.dump.compare(file, received.size, &received.sha256).map_err(Why::Failed)?;
+        backup
+            .dump
+            .compare(file, received.size, &received.sha256)
+            .map_err(Why::Failed)?;
         part.keep().map_err(local)?;
         describe(to, &backup).map_err(local)?;
         Ok(backup)
     }
 
     /// Takes the backup that `order` sends. It is a part until [`Self::keep`].
-    pub(super) async fn take(&self, order: &Order<'_>, file: &str, mut told: impl FnMut(u64)) -> Result<Sent, Why> {
-        let gives = Side { pod: &order.pod, script: order.script(&way_to(&self.ip)) };
-        let from = order.ip.as_deref().ok_or_else(|| Why::Failed(format!("{} has no IP address", order.pod.name)))?;
-        let takes = Side { pod: &self.pod, script: self.script(&[("file", file), ("listen", &listens_to(from))], "take") };
+    pub(super) async fn take(
+        &self,
+        order: &Order<'_>,
+        file: &str,
+        mut told: impl FnMut(u64),
+    ) -> Result<Sent, Why> {
+        let gives = Side {
+            pod: &order.pod,
+            script: order.script(&way_to(&self.ip)),
+        };
+        let from = order
+            .ip
+            .as_deref()
+            .ok_or_else(|| Why::Failed(format!("{} has no IP address", order.pod.name)))?;
+        let takes = Side {
+            pod: &self.pod,
+            script: self.script(&[("file", file), ("listen", &listens_to(from))], "take"),
+        };
         let watch = async {
             loop {
                 sleep(OFTEN).await;
                 let grown = self.run(&[("file", file)], "grown", BRIEF).await;
-                if let Some(size) = grown.ok().and_then(|said| value(&said, "size")?.parse().ok()) {
+                if let Some(size) = grown
+                    .ok()
+                    .and_then(|said| value(&said, "size")?.parse().ok())
+                {
                     told(size);
                 }
             }
@@ -120,8 +170,11 @@ impl<'a> Store<'a> {
             never = watch => never,
         };
         let sent = relayed.and_then(|(given, taken)| {
-            let arrived = measured(&taken).filter(|(size, _)| value(&given, "sent") == Some(&size.to_string()));
-            let (size, sha256) = arrived.ok_or_else(|| Why::Failed("not everything has arrived on the volume".to_owned()))?;
+            let arrived = measured(&taken)
+                .filter(|(size, _)| value(&given, "sent") == Some(&size.to_string()));
+            let (size, sha256) = arrived.ok_or_else(|| {
+                Why::Failed("not everything has arrived on the volume".to_owned())
+            })?;
             Sent::new(&given, size, sha256)
         });
         if sent.is_err() {
@@ -133,7 +186,9 @@ impl<'a> Store<'a> {
 
     /// Completes a backup, with its description.
     pub(super) async fn keep(&self, file: &str, backup: &Backup) -> Result<(), Why> {
-        let text = serde_json::to_string_pretty(backup).map_err(|problem| Why::Failed(problem.to_string()))? + "\n";
+        let text = serde_json::to_string_pretty(backup)
+            .map_err(|problem| Why::Failed(problem.to_string()))?
+            + "\n";
         let mut script = self.script(&[("file", file), ("size", &text.len().to_string())], "keep");
         script.push_str(&text);
         self.ran(&script, BRIEF).await.map(drop)
@@ -154,7 +209,10 @@ impl<'a> Store<'a> {
 
 /// The size and the checksum of a file in the output of a script.
 pub(super) fn measured(printed: &str) -> Option<(u64, String)> {
-    Some((value(printed, "size")?.parse().ok()?, value(printed, "sha256")?.to_owned()))
+    Some((
+        value(printed, "size")?.parse().ok()?,
+        value(printed, "sha256")?.to_owned(),
+    ))
 }
 
 /// The files in the output of the script `list`.
@@ -175,7 +233,10 @@ fn stored(printed: &str) -> Vec<Stored> {
             (None, _) => {}
         }
     }
-    let described = |(stored, text): (Stored, String)| Stored { backup: readable(&text).ok(), ..stored };
+    let described = |(stored, text): (Stored, String)| Stored {
+        backup: readable(&text).ok(),
+        ..stored
+    };
     files.into_iter().map(described).collect()
 }
 
@@ -192,7 +253,10 @@ mod tests {
             in_pod::DONE
         );
         let files = stored(&printed);
-        let listed: Vec<_> = files.iter().map(|file| (file.name.as_str(), file.size_bytes, file.backup.is_some())).collect();
+        let listed: Vec<_> = files
+            .iter()
+            .map(|file| (file.name.as_str(), file.size_bytes, file.backup.is_some()))
+            .collect();
         assert_eq!(listed, [("backup 1.sql", 12, false), ("db", 7, true)]);
     }
 }

@@ -19,30 +19,56 @@ pub(super) fn has_failed(container: &Container) -> bool {
 }
 
 pub(super) fn progress(pod: &Pod) -> HelperProgress {
-    if let Some(container) = pod.init_containers.iter().find(|container| has_failed(container))
+    if let Some(container) = pod
+        .init_containers
+        .iter()
+        .find(|container| has_failed(container))
         && let ContainerState::Terminated(end) = &container.state
     {
-        return HelperProgress::Fails(format!("init container {} ended with exit code {}", container.name, end.exit_code));
+        return HelperProgress::Fails(format!(
+            "init container {} ended with exit code {}",
+            container.name, end.exit_code
+        ));
     }
-    let state = pod.containers.iter().find(|container| container.name == CONTAINER).map(|container| &container.state);
+    let state = pod
+        .containers
+        .iter()
+        .find(|container| container.name == CONTAINER)
+        .map(|container| &container.state);
     match state {
         Some(ContainerState::Running { .. }) => HelperProgress::Runs,
-        Some(ContainerState::Terminated(end)) if ["StartError", "ContainerCannotRun"].contains(&end.reason.as_str()) => {
-            HelperProgress::Fails(format!("its command cannot be run in this image ({})", end.reason))
+        Some(ContainerState::Terminated(end))
+            if ["StartError", "ContainerCannotRun"].contains(&end.reason.as_str()) =>
+        {
+            HelperProgress::Fails(format!(
+                "its command cannot be run in this image ({})",
+                end.reason
+            ))
         }
         Some(ContainerState::Terminated(_)) => HelperProgress::Ended,
         _ if matches!(pod.phase.as_str(), "Failed" | "Succeeded") => HelperProgress::Ended,
         Some(ContainerState::Waiting { reason, message })
-            if ["ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError", "ErrImageNeverPull"]
-                .contains(&reason.as_str()) =>
+            if [
+                "ImagePullBackOff",
+                "InvalidImageName",
+                "CreateContainerConfigError",
+                "ErrImageNeverPull",
+            ]
+            .contains(&reason.as_str()) =>
         {
             HelperProgress::Fails(format!("{reason} ({message})"))
         }
-        Some(ContainerState::Waiting { reason, message }) if message.is_empty() => HelperProgress::Waits(reason.clone()),
-        Some(ContainerState::Waiting { reason, message }) => HelperProgress::Waits(format!("{reason} ({message})")),
-        _ => {
-            HelperProgress::Waits(pod.unscheduled.clone().unwrap_or_else(|| "its node has not reported its state yet".to_owned()))
+        Some(ContainerState::Waiting { reason, message }) if message.is_empty() => {
+            HelperProgress::Waits(reason.clone())
         }
+        Some(ContainerState::Waiting { reason, message }) => {
+            HelperProgress::Waits(format!("{reason} ({message})"))
+        }
+        _ => HelperProgress::Waits(
+            pod.unscheduled
+                .clone()
+                .unwrap_or_else(|| "its node has not reported its state yet".to_owned()),
+        ),
     }
 }
 
@@ -50,10 +76,17 @@ pub(super) fn progress(pod: &Pod) -> HelperProgress {
 /// the pod may still start: a node that is full, tainted or cordoned becomes available again.
 pub(super) fn is_nodeless(unscheduled: &str) -> bool {
     let says = |reason: &str| {
-        ["volume node affinity conflict", "PersistentVolume's node affinity"].iter().any(|words| reason.contains(words))
+        [
+            "volume node affinity conflict",
+            "PersistentVolume's node affinity",
+        ]
+        .iter()
+        .any(|words| reason.contains(words))
     };
     // `0/3 nodes are available: 1 Insufficient memory, 2 node(s) didn't match ….`, and what preemption would do after that.
-    let reasons = unscheduled.split_once(" nodes are available: ").map_or(unscheduled, |(_, reasons)| reasons);
+    let reasons = unscheduled
+        .split_once(" nodes are available: ")
+        .map_or(unscheduled, |(_, reasons)| reasons);
     let reasons = reasons.split(". ").next().unwrap_or_default();
     reasons.split(", ").all(says)
 }
@@ -61,8 +94,8 @@ pub(super) fn is_nodeless(unscheduled: &str) -> bool {
 /// Whether a Job has come to its end, good or bad.
 pub(super) fn has_ended(job: &Value) -> bool {
     let conditions = job["status"]["conditions"].as_array();
-    conditions
-        .into_iter()
-        .flatten()
-        .any(|condition| condition["status"] == "True" && (condition["type"] == "Complete" || condition["type"] == "Failed"))
+    conditions.into_iter().flatten().any(|condition| {
+        condition["status"] == "True"
+            && (condition["type"] == "Complete" || condition["type"] == "Failed")
+    })
 }

@@ -31,14 +31,21 @@ impl Helpers<'_> {
         let (began, mut ran) = (Instant::now(), None);
         loop {
             let pod = self.pod_of(made).await.map_err(unread)?;
-            let state = pod.as_ref().map_or(HelperProgress::Waits("its pod was not created yet".to_owned()), progress);
+            let state = pod.as_ref().map_or(
+                HelperProgress::Waits("its pod was not created yet".to_owned()),
+                progress,
+            );
             match (state, pod) {
                 // An init container may require something that only a member has.
-                (HelperProgress::Fails(why), Some(pod)) if pod.init_containers.iter().any(has_failed) => {
+                (HelperProgress::Fails(why), Some(pod))
+                    if pod.init_containers.iter().any(has_failed) =>
+                {
                     return Ok(TrialResult::Unclear(why));
                 }
                 (HelperProgress::Fails(why), _) => return Ok(TrialResult::Missed(why)),
-                (HelperProgress::Waits(why), _) if began.elapsed() >= START_LIMIT => return Ok(TrialResult::Unclear(why)),
+                (HelperProgress::Waits(why), _) if began.elapsed() >= START_LIMIT => {
+                    return Ok(TrialResult::Unclear(why));
+                }
                 (HelperProgress::Waits(_), _) | (_, None) => {}
                 (state, Some(pod)) => {
                     let log = match self.log(pod).await {
@@ -47,15 +54,22 @@ impl Helpers<'_> {
                         Fact::Unknown(_) => String::new(),
                     };
                     if let Some(reached) = reached(&log) {
-                        return Ok(reached.map_or_else(TrialResult::Missed, |()| TrialResult::Reached));
+                        return Ok(
+                            reached.map_or_else(TrialResult::Missed, |()| TrialResult::Reached)
+                        );
                     }
                     let since: &mut Instant = ran.get_or_insert_with(Instant::now);
-                    let limit = if matches!(state, HelperProgress::Ended) { self.check } else { TRIAL_LIMIT };
+                    let limit = if matches!(state, HelperProgress::Ended) {
+                        self.check
+                    } else {
+                        TRIAL_LIMIT
+                    };
                     if since.elapsed() > limit {
                         let said = log.lines().map(str::trim).rfind(|line| !line.is_empty());
-                        return Ok(TrialResult::Unclear(
-                            said.map_or_else(|| "no output".to_owned(), |said| format!("last output: {said}")),
-                        ));
+                        return Ok(TrialResult::Unclear(said.map_or_else(
+                            || "no output".to_owned(),
+                            |said| format!("last output: {said}"),
+                        )));
                     }
                 }
             }

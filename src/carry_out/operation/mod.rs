@@ -92,14 +92,26 @@ pub struct Run<'a> {
 ///
 /// # Errors
 /// The StatefulSet, its pods or the bootstrap pod could not be read.
-pub async fn check(api: &Api, target: &Target, depth: Depth, bootstrap_node: Option<Ordinal>) -> Result<Snapshot, Failure> {
+pub async fn check(
+    api: &Api,
+    target: &Target,
+    depth: Depth,
+    bootstrap_node: Option<Ordinal>,
+) -> Result<Snapshot, Failure> {
     let mut seen = observe::cluster(api, target, depth).await?;
     observe::nodes_of_claims(api, &mut seen, depth).await;
     if needs_logs(&seen) {
         Box::pin(observe::binary_logs(api, &mut seen, depth)).await;
     }
     if let Some(ordinal) = bootstrap_node {
-        observe::bootstrap_node(api, &mut seen, ordinal, &bootstrap_name(&target.name, ordinal), depth).await?;
+        observe::bootstrap_node(
+            api,
+            &mut seen,
+            ordinal,
+            &bootstrap_name(&target.name, ordinal),
+            depth,
+        )
+        .await?;
     }
     Ok(seen)
 }
@@ -126,7 +138,11 @@ pub async fn check_for(
 
 impl Run<'_> {
     /// Carries out the operation in `held`, as far as possible.
-    pub async fn carry_out(&self, held: &mut Held<'_>, tell: &mut dyn FnMut(&OperationEvent<'_>)) -> OperationEnd {
+    pub async fn carry_out(
+        &self,
+        held: &mut Held<'_>,
+        tell: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> OperationEnd {
         let mut progress = StepProgress::new();
         loop {
             match Box::pin(self.once(held, &mut progress, tell)).await {
@@ -147,7 +163,9 @@ impl Run<'_> {
         if held.age() >= self.pace.beat {
             held.write(|_| {}).await.map_err(unwritten)?;
         }
-        let Some(operation) = held.journal.current.clone() else { return Err(OperationEnd::TakenOver) };
+        let Some(operation) = held.journal.current.clone() else {
+            return Err(OperationEnd::TakenOver);
+        };
         let seen = self.check(held, &operation, progress).await?;
         let Some(seen) = seen else { return Ok(()) };
         let operation = Box::pin(self.notice(held, operation, &seen)).await?;
@@ -165,17 +183,29 @@ impl Run<'_> {
             Err(why) => self.unknown(held, progress, &seen, &why, tell).await,
             Ok(Decision::Wait { why, limit }) => {
                 progress.blind = None;
-                self.wait(held, progress, &seen, &why, progress.since.elapsed() >= limit, tell).await
+                self.wait(
+                    held,
+                    progress,
+                    &seen,
+                    &why,
+                    progress.since.elapsed() >= limit,
+                    tell,
+                )
+                .await
             }
             Ok(Decision::Done) if progress.agrees(Conclusion::Done, apart) => {
                 Err(self.done(held, operation.aborting, seen).await)
             }
-            Ok(Decision::Refuse(refusal)) if progress.agrees(Conclusion::Refuse(refusal.rule), Duration::ZERO) => {
+            Ok(Decision::Refuse(refusal))
+                if progress.agrees(Conclusion::Refuse(refusal.rule), Duration::ZERO) =>
+            {
                 let refusal = refusal.because(self.give_back(held).await?);
                 Err(self.refused(held, &operation, refusal).await)
             }
             Ok(Decision::Done | Decision::Refuse(_)) => Ok(()),
-            Ok(Decision::Go(plan)) => Box::pin(self.go(held, progress, &operation, &seen, &plan, tell)).await,
+            Ok(Decision::Go(plan)) => {
+                Box::pin(self.go(held, progress, &operation, &seen, &plan, tell)).await
+            }
         }
     }
 
@@ -189,7 +219,9 @@ impl Run<'_> {
         plan: &Plan,
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        let Some(step) = plan.steps.first() else { return Ok(()) };
+        let Some(step) = plan.steps.first() else {
+            return Ok(());
+        };
         if !operation.aborting && !plan.is_within(&operation.plan) {
             if progress.agrees(Conclusion::Changed(step.id.clone()), Duration::ZERO) {
                 self.give_back(held).await?;
@@ -209,28 +241,49 @@ impl Run<'_> {
             return Err(self.timed_out(held, &why).await);
         }
         let checks = operation.checks_before(step, seen, progress.joined);
-        if checks != Checks::One && !progress.agrees(Conclusion::Step(step.id.clone()), self.apart(checks)) {
+        if checks != Checks::One
+            && !progress.agrees(Conclusion::Step(step.id.clone()), self.apart(checks))
+        {
             progress.first.get_or_insert_with(|| Box::new(seen.clone()));
             return Ok(());
         }
-        if let Some(Err(why)) = progress.first.as_ref().map(|first| operation.confirmed(first, seen)) {
-            let too_long = operation.confirmation_limit().is_some_and(|limit| progress.since.elapsed() >= limit);
+        if let Some(Err(why)) = progress
+            .first
+            .as_ref()
+            .map(|first| operation.confirmed(first, seen))
+        {
+            let too_long = operation
+                .confirmation_limit()
+                .is_some_and(|limit| progress.since.elapsed() >= limit);
             return self.wait(held, progress, seen, &why, too_long, tell).await;
         }
-        match plan.steps.iter().take_while(|step| step.act.is_independent()).count() {
+        match plan
+            .steps
+            .iter()
+            .take_while(|step| step.act.is_independent())
+            .count()
+        {
             0 | 1 => Box::pin(self.step(held, progress, seen, plan, step, tell)).await,
             several => Box::pin(self.several(held, progress, seen, plan, several, tell)).await,
         }
     }
 
     /// Writes to the journal at once what no later check will show.
-    async fn notice(&self, held: &mut Held<'_>, mut operation: Operation, seen: &Snapshot) -> Result<Operation, OperationEnd> {
+    async fn notice(
+        &self,
+        held: &mut Held<'_>,
+        mut operation: Operation,
+        seen: &Snapshot,
+    ) -> Result<Operation, OperationEnd> {
         if !operation.notice(seen) {
             return Ok(operation);
         }
         let kept = held.write(|journal| {
             if let Some(current) = &mut journal.current {
-                current.memo.departures.clone_from(&operation.memo.departures);
+                current
+                    .memo
+                    .departures
+                    .clone_from(&operation.memo.departures);
                 current.task.clone_from(&operation.task);
             }
         });
@@ -246,12 +299,28 @@ impl Run<'_> {
         progress: &mut StepProgress,
     ) -> Result<Option<Snapshot>, OperationEnd> {
         // While no client can write, a server that hangs must not cost the whole time limit: those that are needed have just responded.
-        let urgent =
-            if let Task::Switchover(own) = &operation.task { own.failed.as_ref().filter(|_| own.is_urgent()) } else { None };
-        let pod_timeout = if urgent.is_some() { self.depth.pod_timeout / 3 } else { self.depth.pod_timeout };
-        let depth = Depth { pod_timeout, ..self.depth };
-        match check_for(operation.goal, self.api, self.target, depth, operation.memo.bootstrap_node.map(|node| node.ordinal))
-            .await
+        let urgent = if let Task::Switchover(own) = &operation.task {
+            own.failed.as_ref().filter(|_| own.is_urgent())
+        } else {
+            None
+        };
+        let pod_timeout = if urgent.is_some() {
+            self.depth.pod_timeout / 3
+        } else {
+            self.depth.pod_timeout
+        };
+        let depth = Depth {
+            pod_timeout,
+            ..self.depth
+        };
+        match check_for(
+            operation.goal,
+            self.api,
+            self.target,
+            depth,
+            operation.memo.bootstrap_node.map(|node| node.ordinal),
+        )
+        .await
         {
             Ok(mut seen) => {
                 if let Some(node) = urgent.and_then(|failed| failed.node.as_ref()) {
@@ -264,7 +333,11 @@ impl Run<'_> {
                 progress.joined = false;
                 let blind = *progress.blind.get_or_insert_with(Instant::now);
                 // The journal cannot be written now, either: a client that resumes the operation finds a heartbeat that does not change.
-                if blind.elapsed() > self.pace.patience || self.is_late() { Err(OperationEnd::Failed(failure)) } else { Ok(None) }
+                if blind.elapsed() > self.pace.patience || self.is_late() {
+                    Err(OperationEnd::Failed(failure))
+                } else {
+                    Ok(None)
+                }
             }
             Err(failure) => Err(leave(held, OperationEnd::Failed(failure)).await),
         }
@@ -272,11 +345,16 @@ impl Run<'_> {
 
     /// How long the checks must have the same result.
     fn apart(&self, checks: Checks) -> Duration {
-        if checks == Checks::Apart { self.pace.settle } else { Duration::ZERO }
+        if checks == Checks::Apart {
+            self.pace.settle
+        } else {
+            Duration::ZERO
+        }
     }
 
     fn is_late(&self) -> bool {
-        self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
+        self.deadline
+            .is_some_and(|deadline| Instant::now() >= deadline)
     }
 
     /// A required fact is unknown now.
@@ -289,7 +367,15 @@ impl Run<'_> {
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         let blind = *progress.blind.get_or_insert_with(Instant::now);
-        self.wait(held, progress, seen, &why.to_string(), blind.elapsed() >= self.pace.patience, tell).await
+        self.wait(
+            held,
+            progress,
+            seen,
+            &why.to_string(),
+            blind.elapsed() >= self.pace.patience,
+            tell,
+        )
+        .await
     }
 
     async fn wait(
@@ -302,7 +388,11 @@ impl Run<'_> {
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
         progress.disagrees();
-        progress.joined = held.journal.current.as_ref().is_some_and(|operation| operation.awaits_joiner(seen));
+        progress.joined = held
+            .journal
+            .current
+            .as_ref()
+            .is_some_and(|operation| operation.awaits_joiner(seen));
         if progress.waiting_for != why {
             why.clone_into(&mut progress.waiting_for);
             tell(&OperationEvent::Waits { why });
@@ -317,27 +407,53 @@ impl Run<'_> {
 
     async fn timed_out(&self, held: &mut Held<'_>, why: &str) -> OperationEnd {
         match self.give_back(held).await {
-            Ok(None) => leave(held, OperationEnd::TimedOut { waiting_for: why.to_owned() }).await,
-            Ok(Some(closed)) => leave(held, OperationEnd::TimedOut { waiting_for: format!("{why}; {closed}") }).await,
+            Ok(None) => {
+                leave(
+                    held,
+                    OperationEnd::TimedOut {
+                        waiting_for: why.to_owned(),
+                    },
+                )
+                .await
+            }
+            Ok(Some(closed)) => {
+                leave(
+                    held,
+                    OperationEnd::TimedOut {
+                        waiting_for: format!("{why}; {closed}"),
+                    },
+                )
+                .await
+            }
             Err(end) => end,
         }
     }
 
     /// Reverts a change on which the controller has not acted: it might act later (safety B7).
     async fn settle(&self, held: &mut Held<'_>, seen: &Snapshot) -> Result<(), OperationEnd> {
-        let step = held.journal.current.as_ref().and_then(|operation| operation.settled(seen));
+        let step = held
+            .journal
+            .current
+            .as_ref()
+            .and_then(|operation| operation.settled(seen));
         self.last(held, seen, step.as_slice()).await
     }
 
     /// Makes the old primary writable again before the command ends during a switchover. Returns a warning if it was not seen to be so.
-    pub(super) async fn give_back(&self, held: &mut Held<'_>) -> Result<Option<String>, OperationEnd> {
+    pub(super) async fn give_back(
+        &self,
+        held: &mut Held<'_>,
+    ) -> Result<Option<String>, OperationEnd> {
         let (began, mut attempts, mut closed) = (Instant::now(), 0, None);
         while let Some(operation) = held.journal.current.clone().filter(Operation::holds_writes) {
             // The last change may have taken effect only now.
-            let Ok(seen) = check(self.api, self.target, self.depth, None).await else { break };
+            let Ok(seen) = check(self.api, self.target, self.depth, None).await else {
+                break;
+            };
             let steps = operation.called_off(&seen);
             closed = operation.left_closed(&seen);
-            let awaited = operation.may_become_read_only() && began.elapsed() < READ_ONLY_DELAY.min(self.pace.patience);
+            let awaited = operation.may_become_read_only()
+                && began.elapsed() < READ_ONLY_DELAY.min(self.pace.patience);
             if (steps.is_empty() && !awaited) || attempts == ATTEMPTS {
                 break;
             }
@@ -349,22 +465,36 @@ impl Run<'_> {
     }
 
     /// The last changes before the end of the command. If they fail, the journal names them for the client that resumes the operation.
-    async fn last(&self, held: &mut Held<'_>, seen: &Snapshot, steps: &[Step]) -> Result<(), OperationEnd> {
+    async fn last(
+        &self,
+        held: &mut Held<'_>,
+        seen: &Snapshot,
+        steps: &[Step],
+    ) -> Result<(), OperationEnd> {
         for step in steps {
             let at = seen.taken;
-            held.write(|journal| begin(journal, step, at)).await.map_err(unwritten)?;
+            held.write(|journal| begin(journal, step, at))
+                .await
+                .map_err(unwritten)?;
             // If the process was suspended since the write, another client may have taken over (safety E1).
             if held.age() > self.pace.silence / 2 {
                 return Ok(());
             }
             let hands = self.hands(held);
-            let _ = self.beating(held, Box::pin(hands.act(&step.act, seen, false))).await?;
+            let _ = self
+                .beating(held, Box::pin(hands.act(&step.act, seen, false)))
+                .await?;
         }
         Ok(())
     }
 
     /// Ends the operation if nothing was changed: there is nothing to resume or to abort.
-    async fn refused(&self, held: &mut Held<'_>, operation: &Operation, refusal: Refusal) -> OperationEnd {
+    async fn refused(
+        &self,
+        held: &mut Held<'_>,
+        operation: &Operation,
+        refusal: Refusal,
+    ) -> OperationEnd {
         if !operation.has_changed_nothing() {
             return leave(held, OperationEnd::Refused(refusal)).await;
         }

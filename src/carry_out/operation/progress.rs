@@ -35,7 +35,16 @@ impl StepProgress {
     pub fn new() -> Self {
         let attempts = (String::new(), 0);
         let (since, waiting_for) = (Instant::now(), String::new());
-        Self { since, asked: None, first: None, attempts, blind: None, joined: false, told: false, waiting_for }
+        Self {
+            since,
+            asked: None,
+            first: None,
+            attempts,
+            blind: None,
+            joined: false,
+            told: false,
+            waiting_for,
+        }
     }
 
     /// Whether all checks had the same result, at least two of them, since at least `apart`.

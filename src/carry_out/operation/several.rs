@@ -22,12 +22,19 @@ impl Run<'_> {
         several: usize,
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        if !self.open(held, progress, seen, (plan, several), tell).await? {
+        if !self
+            .open(held, progress, seen, (plan, several), tell)
+            .await?
+        {
             return Ok(());
         }
         let steps = &plan.steps[..several];
         let hands = self.hands(held);
-        let acts = join_all(steps.iter().map(|step| Box::pin(hands.act(&step.act, seen, false))));
+        let acts = join_all(
+            steps
+                .iter()
+                .map(|step| Box::pin(hands.act(&step.act, seen, false))),
+        );
         let acted = self.beating(held, acts).await?;
         progress.since = Instant::now();
         let mut failed = None;

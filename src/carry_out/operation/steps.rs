@@ -33,7 +33,12 @@ impl Run<'_> {
         step: &Step,
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<(), OperationEnd> {
-        let at_once = held.journal.current.as_ref().and_then(|operation| operation.moved_at_once(seen, plan, step)).cloned();
+        let at_once = held
+            .journal
+            .current
+            .as_ref()
+            .and_then(|operation| operation.moved_at_once(seen, plan, step))
+            .cloned();
         if !self.open(held, progress, seen, (plan, 1), tell).await? {
             return Ok(());
         }
@@ -41,15 +46,26 @@ impl Run<'_> {
             Some(primary_move) if matches!(step.act, Action::MakeReadOnly { .. }) => {
                 Box::pin(self.switch(held, seen, plan, &primary_move, tell)).await?
             }
-            Some(primary_move) => Box::pin(self.replace(held, seen, plan, &primary_move, tell)).await?,
+            Some(primary_move) => {
+                Box::pin(self.replace(held, seen, plan, &primary_move, tell)).await?
+            }
             None => {
                 let hands = self.hands(held);
-                self.beating(held, Box::pin(hands.act(&step.act, seen, false))).await?
+                self.beating(held, Box::pin(hands.act(&step.act, seen, false)))
+                    .await?
             }
         };
         progress.since = Instant::now();
-        let accepts_unread = held.journal.current.as_ref().is_some_and(|operation| operation.accepts_unread(progress.attempts.1));
-        let acted = if accepts_unread { acted } else { acted.and_then(all_read) };
+        let accepts_unread = held
+            .journal
+            .current
+            .as_ref()
+            .is_some_and(|operation| operation.accepts_unread(progress.attempts.1));
+        let acted = if accepts_unread {
+            acted
+        } else {
+            acted.and_then(all_read)
+        };
         match acted {
             Ok(learned) => self.acted(held, seen, step, &learned).await,
             Err(denied) => self.denied(held, progress, step, denied, tell).await,
@@ -67,28 +83,65 @@ impl Run<'_> {
     ) -> Result<bool, OperationEnd> {
         let steps = &plan.steps[..count];
         if progress.tries(&steps[0].id) {
-            let total = held.journal.current.as_ref().map_or(0, |operation| operation.plan.steps.len()).max(plan.steps.len());
+            let total = held
+                .journal
+                .current
+                .as_ref()
+                .map_or(0, |operation| operation.plan.steps.len())
+                .max(plan.steps.len());
             for (number, step) in (total + 1 - plan.steps.len()..).zip(steps) {
-                tell(&OperationEvent::Begins { number, total, step });
+                tell(&OperationEvent::Begins {
+                    number,
+                    total,
+                    step,
+                });
             }
         }
         let at = seen.taken;
-        held.write(|journal| steps.iter().for_each(|step| begin(journal, step, at))).await.map_err(unwritten)?;
-        progress.joined &= steps.iter().all(|step| step.act.nature().checks == Checks::One);
+        held.write(|journal| steps.iter().for_each(|step| begin(journal, step, at)))
+            .await
+            .map_err(unwritten)?;
+        progress.joined &= steps
+            .iter()
+            .all(|step| step.act.nature().checks == Checks::One);
         progress.disagrees();
         progress.waiting_for.clear();
         // If the process was suspended since the write, another client may have taken over (safety E1).
-        Ok(held.journal.current.as_ref().is_some_and(|operation| held.age() <= operation.lease(self.pace.silence)))
+        Ok(held
+            .journal
+            .current
+            .as_ref()
+            .is_some_and(|operation| held.age() <= operation.lease(self.pace.silence)))
     }
 
     pub(super) fn hands(&self, held: &Held<'_>) -> Hands<'_> {
-        let written = held.journal.current.as_ref().map(|operation| operation.memo.written.clone()).unwrap_or_default();
-        let overlap = held.journal.current.as_ref().is_some_and(|operation| operation.goal.bootstraps());
-        Hands { api: self.api, clock: self.depth.clock, check: self.pace.check, set: self.set, written, overlap }
+        let written = held
+            .journal
+            .current
+            .as_ref()
+            .map(|operation| operation.memo.written.clone())
+            .unwrap_or_default();
+        let overlap = held
+            .journal
+            .current
+            .as_ref()
+            .is_some_and(|operation| operation.goal.bootstraps());
+        Hands {
+            api: self.api,
+            clock: self.depth.clock,
+            check: self.pace.check,
+            set: self.set,
+            written,
+            overlap,
+        }
     }
 
     /// Runs `work` and renews the heartbeat meanwhile. The work ends if another client has taken over (safety E1).
-    pub(super) async fn beating<T>(&self, held: &mut Held<'_>, work: impl Future<Output = T>) -> Result<T, OperationEnd> {
+    pub(super) async fn beating<T>(
+        &self,
+        held: &mut Held<'_>,
+        work: impl Future<Output = T>,
+    ) -> Result<T, OperationEnd> {
         tokio::pin!(work);
         loop {
             tokio::select! {
@@ -114,11 +167,20 @@ impl Run<'_> {
             held.journal.learn(&who, step, learned, seen);
             return Ok(());
         }
-        held.write(|journal| journal.learn(&who, step, learned, seen)).await.map_err(unwritten)?;
+        held.write(|journal| journal.learn(&who, step, learned, seen))
+            .await
+            .map_err(unwritten)?;
         match step.act {
             Action::Hold { ordinal } => {
                 let container = seen.objects.stateful_set.layout.container.clone();
-                Err(leave(held, OperationEnd::OnHold { bootstrap_node: ordinal, container }).await)
+                Err(leave(
+                    held,
+                    OperationEnd::OnHold {
+                        bootstrap_node: ordinal,
+                        container,
+                    },
+                )
+                .await)
             }
             _ => Ok(()),
         }
@@ -138,9 +200,13 @@ impl Run<'_> {
         let again = match &denied {
             Denied::Forbidden(_) => false,
             // During each attempt, clients wait with it for the locked table.
-            Denied::Refused(words) if step.act.waits_for_locks() && words.starts_with(LOCKED) => false,
+            Denied::Refused(words) if step.act.waits_for_locks() && words.starts_with(LOCKED) => {
+                false
+            }
             Denied::Refused(_) | Denied::Undone(_) => step.act.nature().repeatable,
-            Denied::Gone | Denied::Changed | Denied::Exists | Denied::Lost(_) | Denied::Busy(_) => true,
+            Denied::Gone | Denied::Changed | Denied::Exists | Denied::Lost(_) | Denied::Busy(_) => {
+                true
+            }
         };
         // A PodDisruptionBudget that allows no eviction now may allow it later: only the time limit of the whole command counts.
         if matches!(denied, Denied::Busy(_)) && !self.is_late() {
@@ -150,28 +216,71 @@ impl Run<'_> {
             tell(&OperationEvent::Again { why: &why });
             return Ok(());
         }
-        let closed = self.give_back(held).await?.map_or_else(String::new, |closed| format!("; {closed}"));
+        let closed = self
+            .give_back(held)
+            .await?
+            .map_or_else(String::new, |closed| format!("; {closed}"));
         let undone = matches!(denied, Denied::Undone(_));
-        let kind = if matches!(denied, Denied::Forbidden(_)) { Kind::Forbidden } else { Kind::Other };
-        let failure = Failure::new(kind, format!("the step \"{}\" failed: {why}{closed}", step.say));
+        let kind = if matches!(denied, Denied::Forbidden(_)) {
+            Kind::Forbidden
+        } else {
+            Kind::Other
+        };
+        let failure = Failure::new(
+            kind,
+            format!("the step \"{}\" failed: {why}{closed}", step.say),
+        );
         // If nothing was changed, there is nothing to complete, and other operations do not have to wait.
-        let begun = held.journal.current.iter().flat_map(|operation| &operation.begun);
-        if !begun.clone().all(|begun| !begun.act.nature().changes || (undone && begun.id == step.id)) {
+        let begun = held
+            .journal
+            .current
+            .iter()
+            .flat_map(|operation| &operation.begun);
+        if !begun
+            .clone()
+            .all(|begun| !begun.act.nature().changes || (undone && begun.id == step.id))
+        {
             return Err(leave(held, OperationEnd::Failed(failure)).await);
         }
         held.end(Outcome::Refused).await.map_err(unwritten)?;
         Err(OperationEnd::Failed(failure))
     }
 
-    pub(super) async fn done(&self, held: &mut Held<'_>, aborted: bool, seen: Snapshot) -> OperationEnd {
-        if held.journal.current.as_ref().is_some_and(|operation| operation.goal.bootstraps()) {
-            let helpers = Helpers::new(self.api, &self.target.namespace, self.depth.clock, self.pace.check);
+    pub(super) async fn done(
+        &self,
+        held: &mut Held<'_>,
+        aborted: bool,
+        seen: Snapshot,
+    ) -> OperationEnd {
+        if held
+            .journal
+            .current
+            .as_ref()
+            .is_some_and(|operation| operation.goal.bootstraps())
+        {
+            let helpers = Helpers::new(
+                self.api,
+                &self.target.namespace,
+                self.depth.clock,
+                self.pace.check,
+            );
             helpers.outlive(&self.target.name).await;
         }
-        let outcome = if aborted { Outcome::Aborted } else { Outcome::Done };
-        let remarks = held.journal.current.as_ref().map_or_else(Vec::new, |operation| operation.remarks(&seen));
+        let outcome = if aborted {
+            Outcome::Aborted
+        } else {
+            Outcome::Done
+        };
+        let remarks = held
+            .journal
+            .current
+            .as_ref()
+            .map_or_else(Vec::new, |operation| operation.remarks(&seen));
         match held.end(outcome).await {
-            Ok(()) => OperationEnd::Done { seen: Box::new(seen), remarks },
+            Ok(()) => OperationEnd::Done {
+                seen: Box::new(seen),
+                remarks,
+            },
             Err(why) => unwritten(why),
         }
     }
@@ -181,7 +290,9 @@ impl Run<'_> {
 fn all_read(learned: Learned) -> Result<Learned, Denied> {
     match learned.unread.iter().next() {
         None => Ok(learned),
-        Some((_, (pod, why))) => Err(Denied::Refused(format!("the files of {pod} could not be read: {why}"))),
+        Some((_, (pod, why))) => Err(Denied::Refused(format!(
+            "the files of {pod} could not be read: {why}"
+        ))),
     }
 }
 

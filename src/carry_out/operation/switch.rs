@@ -63,11 +63,14 @@ impl Run<'_> {
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<Result<Learned, Denied>, OperationEnd> {
         let hands = self.hands(held);
-        let mut servers =
-            match SwitchConnections::open(&hands, seen, primary_move, |ordinal| !primary_move.is_away(seen, ordinal)).await {
-                Ok(servers) => servers,
-                Err(denied) => return Ok(Err(denied)),
-            };
+        let mut servers = match SwitchConnections::open(&hands, seen, primary_move, |ordinal| {
+            !primary_move.is_away(seen, ordinal)
+        })
+        .await
+        {
+            Ok(servers) => servers,
+            Err(denied) => return Ok(Err(denied)),
+        };
         if let Err(denied) = servers.is_idle(seen).await {
             return Ok(Err(denied));
         }
@@ -84,7 +87,10 @@ impl Run<'_> {
         }
         let unwritable = began.elapsed();
         servers.release().await;
-        Ok(Ok(Learned { unwritable: Some(unwritable), ..Learned::default() }))
+        Ok(Ok(Learned {
+            unwritable: Some(unwritable),
+            ..Learned::default()
+        }))
     }
 
     /// The same if the old primary does not run, or is fenced by the first step of `plan`: when the new one has applied
@@ -98,8 +104,12 @@ impl Run<'_> {
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<Result<Learned, Denied>, OperationEnd> {
         let hands = self.hands(held);
-        let responds = |ordinal: Ordinal| ordinal != primary_move.from && server(seen, ordinal).is_some();
-        let fence = plan.steps.first().filter(|step| matches!(step.act, Action::Fence { .. }));
+        let responds =
+            |ordinal: Ordinal| ordinal != primary_move.from && server(seen, ordinal).is_some();
+        let fence = plan
+            .steps
+            .first()
+            .filter(|step| matches!(step.act, Action::Fence { .. }));
         let fencing = async {
             match fence {
                 Some(step) => hands.act(&step.act, seen, false).await.map(drop),
@@ -107,7 +117,13 @@ impl Run<'_> {
             }
         };
         let opening = SwitchConnections::open(&hands, seen, primary_move, responds);
-        let all = async { tokio::join!(Box::pin(fencing), opening, hands.keep_source(seen, primary_move.to)) };
+        let all = async {
+            tokio::join!(
+                Box::pin(fencing),
+                opening,
+                hands.keep_source(seen, primary_move.to)
+            )
+        };
         let (fenced, servers, kept) = self.beating(held, all).await?;
         if let Err(denied) = fenced {
             return Ok(Err(denied));
@@ -119,19 +135,32 @@ impl Run<'_> {
         // Only now the old primary is certain to send nothing more. The next check waits for the relay log, or elects another replica.
         if timeout(2 * FOLLOWS, servers.has_all(seen, primary_move)).await != Ok(Some(true)) {
             let pod = seen.pod_name(primary_move.to);
-            return Ok(Err(Denied::Busy(format!("{pod} has not yet applied everything that the replicas have received"))));
+            return Ok(Err(Denied::Busy(format!(
+                "{pod} has not yet applied everything that the replicas have received"
+            ))));
         }
         // Clients first: if the old primary starts again now, they do not reach it.
         let services = match primary_move.unled(seen) {
             Ok(services) => services,
             Err(why) => return Ok(Err(Denied::Lost(why))),
         };
-        if let Err(denied) =
-            hands.lead(seen, &services, primary_move.label.as_ref(), (primary_move.from, primary_move.to), false).await
+        if let Err(denied) = hands
+            .lead(
+                seen,
+                &services,
+                primary_move.label.as_ref(),
+                (primary_move.from, primary_move.to),
+                false,
+            )
+            .await
         {
             return Ok(Err(denied));
         }
-        if let Some(Operation { task: Task::Switchover(own), .. }) = &mut held.journal.current {
+        if let Some(Operation {
+            task: Task::Switchover(own),
+            ..
+        }) = &mut held.journal.current
+        {
             // Written with the next change.
             own.keeps_source(kept.is_ok());
         }
@@ -153,14 +182,25 @@ impl Run<'_> {
     ) -> Result<bool, OperationEnd> {
         let steps = up_to_promotion(plan);
         let at = held.now();
-        held.write(|journal| steps.iter().for_each(|step| begin(journal, step, at))).await.map_err(unwritten)?;
+        held.write(|journal| steps.iter().for_each(|step| begin(journal, step, at)))
+            .await
+            .map_err(unwritten)?;
         // If the process was suspended since the write, another client may have taken over (safety E1).
         if held.age() > self.pace.silence / 2 || !servers.promote().await {
             return Ok(false);
         }
-        let total = held.journal.current.as_ref().map_or(0, |operation| operation.plan.steps.len()).max(plan.steps.len());
+        let total = held
+            .journal
+            .current
+            .as_ref()
+            .map_or(0, |operation| operation.plan.steps.len())
+            .max(plan.steps.len());
         for (number, step) in steps.iter().enumerate() {
-            tell(&OperationEvent::Begins { number: total + 2 - plan.steps.len() + number, total, step });
+            tell(&OperationEvent::Begins {
+                number: total + 2 - plan.steps.len() + number,
+                total,
+                step,
+            });
         }
         Ok(true)
     }
@@ -168,7 +208,11 @@ impl Run<'_> {
 
 /// The steps after the first one, the promotion the last of them.
 fn up_to_promotion(plan: &Plan) -> Vec<Step> {
-    let last = plan.steps.iter().position(|step| matches!(step.act, Action::Promote { .. })).unwrap_or_default();
+    let last = plan
+        .steps
+        .iter()
+        .position(|step| matches!(step.act, Action::Promote { .. }))
+        .unwrap_or_default();
     plan.steps.iter().take(last + 1).skip(1).cloned().collect()
 }
 
@@ -181,12 +225,20 @@ impl SwitchConnections {
         which: impl Fn(Ordinal) -> bool,
     ) -> Result<Self, Denied> {
         let (old, new) = (primary_move.from, primary_move.to);
-        let all = seen.expected().map(|(ordinal, _)| ordinal).filter(|ordinal| which(*ordinal));
+        let all = seen
+            .expected()
+            .map(|(ordinal, _)| ordinal)
+            .filter(|ordinal| which(*ordinal));
         let ready = all.map(async |ordinal| {
             let following = async {
-                if primary_move.attaches(ordinal) { hands.following(seen, ordinal, new).await.map(Some) } else { Ok(None) }
+                if primary_move.attaches(ordinal) {
+                    hands.following(seen, ordinal, new).await.map(Some)
+                } else {
+                    Ok(None)
+                }
             };
-            let (connection, following) = tokio::try_join!(hands.connect_to_channel(seen, ordinal), following)?;
+            let (connection, following) =
+                tokio::try_join!(hands.connect_to_channel(seen, ordinal), following)?;
             Ok::<_, Denied>((ordinal, connection, following))
         });
         let (mut connections, mut followings) = (BTreeMap::new(), BTreeMap::new());
@@ -194,10 +246,20 @@ impl SwitchConnections {
             connections.insert(ordinal, connection);
             followings.extend(following.map(|following| (ordinal, following)));
         }
-        Ok(Self { old, new, semi_sync: primary_move.semi_sync, connections, followings })
+        Ok(Self {
+            old,
+            new,
+            semi_sync: primary_move.semi_sync,
+            connections,
+            followings,
+        })
     }
 
-    async fn tell(&mut self, ordinal: Ordinal, statements: &[impl AsRef<str>]) -> Result<(), Denied> {
+    async fn tell(
+        &mut self,
+        ordinal: Ordinal,
+        statements: &[impl AsRef<str>],
+    ) -> Result<(), Denied> {
         let lost = || Denied::Lost("there is no connection".to_owned());
         let connection = self.connections.get_mut(&ordinal).ok_or_else(lost)?;
         for statement in statements {
@@ -209,7 +271,9 @@ impl SwitchConnections {
     /// Whether no statement on the old primary would block every write. Otherwise the switchover waits; clients can still write.
     async fn is_idle(&mut self, seen: &Snapshot) -> Result<(), Denied> {
         let pod = seen.pod_name(self.old);
-        let Some(connection) = self.connections.get_mut(&self.old) else { return Ok(()) };
+        let Some(connection) = self.connections.get_mut(&self.old) else {
+            return Ok(());
+        };
         match long_statements(connection, &pod).await? {
             told if told.is_empty() => Ok(()),
             told => Err(Denied::Busy(told.join("; "))),
@@ -220,41 +284,77 @@ impl SwitchConnections {
     async fn close(&mut self) -> Result<(), Denied> {
         let old = self.old;
         let closing = async {
-            self.tell(old, &[BRIEFLY, "SET GLOBAL read_only = ON"]).await?;
-            let Some(connection) = self.connections.get_mut(&old) else { return Ok(()) };
+            self.tell(old, &[BRIEFLY, "SET GLOBAL read_only = ON"])
+                .await?;
+            let Some(connection) = self.connections.get_mut(&old) else {
+                return Ok(());
+            };
             disable(connection).await;
             release(connection).await
         };
         match timeout(READ_ONLY_DELAY + FOLLOWS, closing).await {
             Ok(closed) => closed,
-            Err(_) => Err(Denied::Lost("no response to `SET GLOBAL read_only = ON`".to_owned())),
+            Err(_) => Err(Denied::Lost(
+                "no response to `SET GLOBAL read_only = ON`".to_owned(),
+            )),
         }
     }
 
     /// The last transactions in the binary log of the old primary. `None`: unknown, or it could not continue as a replica from there.
     async fn position(&mut self) -> Option<GtidList> {
-        let rows = self.connections.get_mut(&self.old)?.tell(POSITION).await.ok()?;
-        let [logged, current] = rows.first()?.as_slice() else { return None };
-        let read = |value: &Option<String>| value.as_deref().unwrap_or_default().parse::<GtidList>().ok();
+        let rows = self
+            .connections
+            .get_mut(&self.old)?
+            .tell(POSITION)
+            .await
+            .ok()?;
+        let [logged, current] = rows.first()?.as_slice() else {
+            return None;
+        };
+        let read = |value: &Option<String>| {
+            value
+                .as_deref()
+                .unwrap_or_default()
+                .parse::<GtidList>()
+                .ok()
+        };
         let (logged, current) = (read(logged)?, read(current)?);
         // An empty position would be reached at once.
         (!logged.is_empty() && logged.is_where(&current)).then_some(logged)
     }
 
     /// Whether all others have applied everything and replicate from the new primary, also the old one, and the Services select it.
-    async fn follow(&mut self, hands: &Hands<'_>, seen: &Snapshot, primary_move: &PrimaryMove) -> bool {
-        let Some(had) = self.position().await else { return false };
+    async fn follow(
+        &mut self,
+        hands: &Hands<'_>,
+        seen: &Snapshot,
+        primary_move: &PrimaryMove,
+    ) -> bool {
+        let Some(had) = self.position().await else {
+            return false;
+        };
         let applied = format!("SELECT MASTER_GTID_WAIT('{had}', {})", FOLLOWS.as_secs());
-        if !self.all_say(|ordinal| primary_move.awaits(seen, ordinal), &applied, "0").await {
+        if !self
+            .all_say(|ordinal| primary_move.awaits(seen, ordinal), &applied, "0")
+            .await
+        {
             return false;
         }
-        let led =
-            hands.lead(seen, &primary_move.services, primary_move.label.as_ref(), (primary_move.from, primary_move.to), false);
+        let led = hands.lead(
+            seen,
+            &primary_move.services,
+            primary_move.label.as_ref(),
+            (primary_move.from, primary_move.to),
+            false,
+        );
         if tokio::try_join!(self.told_to_follow(), led).is_err() {
             return false;
         }
         let until = Instant::now() + FOLLOWS;
-        while !self.all_say(|ordinal| primary_move.attaches(ordinal), REPLICATES, "ON").await {
+        while !self
+            .all_say(|ordinal| primary_move.attaches(ordinal), REPLICATES, "ON")
+            .await
+        {
             if Instant::now() >= until {
                 return false;
             }
@@ -266,17 +366,37 @@ impl SwitchConnections {
 
     /// The state of the replication of a server now.
     async fn channel(&mut self, ordinal: Ordinal) -> Option<Channel> {
-        relay_log::channel(self.connections.get_mut(&ordinal)?).await.ok()
+        relay_log::channel(self.connections.get_mut(&ordinal)?)
+            .await
+            .ok()
     }
 
     /// Whether no replica has received more than the new primary, except for accepted losses. `None`: a server did not say.
     async fn has_most(&mut self, seen: &Snapshot, primary_move: &PrimaryMove) -> Option<bool> {
-        let position = self.channel(self.new).await?.gtid_io_pos.furthest(&server(seen, self.new)?.gtid.slave_pos);
+        let position = self
+            .channel(self.new)
+            .await?
+            .gtid_io_pos
+            .furthest(&server(seen, self.new)?.gtid.slave_pos);
         let counts = |ordinal: &Ordinal| {
-            *ordinal != primary_move.to && !primary_move.forfeited.contains(ordinal) && upstream(seen, *ordinal).is_some()
+            *ordinal != primary_move.to
+                && !primary_move.forfeited.contains(ordinal)
+                && upstream(seen, *ordinal).is_some()
         };
-        for ordinal in self.connections.keys().copied().filter(counts).collect::<Vec<_>>() {
-            if !surplus(server(seen, ordinal)?, &self.channel(ordinal).await?.gtid_io_pos, &position).is_empty() {
+        for ordinal in self
+            .connections
+            .keys()
+            .copied()
+            .filter(counts)
+            .collect::<Vec<_>>()
+        {
+            if !surplus(
+                server(seen, ordinal)?,
+                &self.channel(ordinal).await?.gtid_io_pos,
+                &position,
+            )
+            .is_empty()
+            {
                 return Some(false);
             }
         }
@@ -285,31 +405,54 @@ impl SwitchConnections {
 
     /// Whether the new primary has applied everything that any replica has received. `None`: a server did not say.
     async fn has_all(&mut self, seen: &Snapshot, primary_move: &PrimaryMove) -> Option<bool> {
-        Some(self.has_most(seen, primary_move).await? && relay_log::apply(self.connections.get_mut(&self.new)?).await.ok()?)
+        Some(
+            self.has_most(seen, primary_move).await?
+                && relay_log::apply(self.connections.get_mut(&self.new)?)
+                    .await
+                    .ok()?,
+        )
     }
 
     /// Makes all others replicate from the new primary.
     async fn told_to_follow(&mut self) -> Result<(), Denied> {
         let followings = &self.followings;
-        let told = self.connections.iter_mut().filter_map(|(ordinal, connection)| {
-            let following = followings.get(ordinal)?;
-            Some(following.tell(connection))
-        });
+        let told = self
+            .connections
+            .iter_mut()
+            .filter_map(|(ordinal, connection)| {
+                let following = followings.get(ordinal)?;
+                Some(following.tell(connection))
+            });
         try_join_all(told).await.map(drop)
     }
 
     /// Whether every server that `which` selects returns this value.
-    async fn all_say(&mut self, which: impl Fn(Ordinal) -> bool, statement: &str, expected: &str) -> bool {
-        let others = self.connections.iter_mut().filter(|(ordinal, _)| which(**ordinal));
+    async fn all_say(
+        &mut self,
+        which: impl Fn(Ordinal) -> bool,
+        statement: &str,
+        expected: &str,
+    ) -> bool {
+        let others = self
+            .connections
+            .iter_mut()
+            .filter(|(ordinal, _)| which(**ordinal));
         let answers = join_all(others.map(|(_, connection)| connection.tell(statement))).await;
         answers.into_iter().all(|rows| {
-            rows.is_ok_and(|rows| rows.first().and_then(|row| row.first()?.as_deref()).is_some_and(|value| value == expected))
+            rows.is_ok_and(|rows| {
+                rows.first()
+                    .and_then(|row| row.first()?.as_deref())
+                    .is_some_and(|value| value == expected)
+            })
         })
     }
 
     /// Whether the new primary accepts writes now.
     async fn promote(&mut self) -> bool {
-        matches!(timeout(FOLLOWS, self.tell(self.new, &promotion(self.semi_sync))).await, Ok(Ok(())))
+        matches!(
+            timeout(FOLLOWS, self.tell(self.new, &promotion(self.semi_sync))).await,
+            Ok(Ok(()))
+        )
     }
 
     /// Closes the connections of clients to the old primary: they would otherwise stay on a server that is read-only now. Until every node

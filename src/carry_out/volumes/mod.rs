@@ -24,16 +24,27 @@ use super::helper::Helpers;
 const NODES_LIMIT: Duration = Duration::from_secs(3);
 
 impl Hands<'_> {
-    pub(super) async fn read_volumes(&self, seen: &Snapshot, ordinals: &[Ordinal], dry_run: bool) -> Result<Learned, Denied> {
+    pub(super) async fn read_volumes(
+        &self,
+        seen: &Snapshot,
+        ordinals: &[Ordinal],
+        dry_run: bool,
+    ) -> Result<Learned, Denied> {
         let set = &seen.objects.stateful_set;
         let plan = readers(self.api, seen, self.template(set), ordinals).await;
         let pods = match self.helpers(set, &plan.helpers, dry_run).await {
             Ok(Some(pods)) => pods,
             // `get jobs` is optional here: without it, the Jobs of an earlier run are not waited for.
-            Err(Denied::Forbidden(_)) if !dry_run => Helpers::new(self.api, &set.namespace, self.clock, self.check),
+            Err(Denied::Forbidden(_)) if !dry_run => {
+                Helpers::new(self.api, &set.namespace, self.clock, self.check)
+            }
             other => return other.map(|_| Learned::default()),
         };
-        Ok(Learned { volumes: read(&pods, plan).await, left: pods.remove_all().await, ..Learned::default() })
+        Ok(Learned {
+            volumes: read(&pods, plan).await,
+            left: pods.remove_all().await,
+            ..Learned::default()
+        })
     }
 
     /// No change by another client is overwritten (safety E4).
@@ -50,18 +61,42 @@ impl Hands<'_> {
             {"op": "test", "path": path, "value": from},
             {"op": "replace", "path": path, "value": to},
         ]);
-        patch(self.api, Resource::Claims, namespace, name, &operations, dry_run).await.map(drop)
+        patch(
+            self.api,
+            Resource::Claims,
+            namespace,
+            name,
+            &operations,
+            dry_run,
+        )
+        .await
+        .map(drop)
     }
 }
 
-async fn readers(api: &Api, seen: &Snapshot, template: Template<'_>, ordinals: &[Ordinal]) -> HelperPlan {
-    let homes = Box::pin(observe::homes(api, seen, ordinals.iter().copied(), NODES_LIMIT)).await;
+async fn readers(
+    api: &Api,
+    seen: &Snapshot,
+    template: Template<'_>,
+    ordinals: &[Ordinal],
+) -> HelperPlan {
+    let homes = Box::pin(observe::homes(
+        api,
+        seen,
+        ordinals.iter().copied(),
+        NODES_LIMIT,
+    ))
+    .await;
     inspections_of(seen, template, ordinals, &homes)
 }
 
 /// The files of every ordinal of the plan, or why they are unknown.
 async fn read(pods: &Helpers<'_>, plan: HelperPlan) -> BTreeMap<Ordinal, Fact<Disk>> {
     let mut files = Box::pin(pods.inspect(&plan.helpers)).await;
-    files.extend(plan.impossible.into_iter().map(|(ordinal, why)| (ordinal, Fact::Unknown(Why::NotRunning(why)))));
+    files.extend(
+        plan.impossible
+            .into_iter()
+            .map(|(ordinal, why)| (ordinal, Fact::Unknown(Why::NotRunning(why)))),
+    );
     files
 }

@@ -25,13 +25,25 @@ use super::site::{Site, failed};
 use super::stored::Rehearsal;
 
 /// `backup extract`.
-pub fn extract(request: &Request, args: &Extract, process: &Process, printer: &mut Printer) -> Exit {
+pub fn extract(
+    request: &Request,
+    args: &Extract,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
     let work = async {
         free(&args.to)?;
         let near = Near::get(&args.file, process, printer).await?;
         let site = Site::find(request, args.beside.like.as_ref(), near.cluster(), process).await?;
-        let extraction = Extraction { near: &near, to: &args.to, to_time: args.to_time, databases: &args.database };
-        extraction.run(&site, &args.beside, request.pod_timeout, printer).await
+        let extraction = Extraction {
+            near: &near,
+            to: &args.to,
+            to_time: args.to_time,
+            databases: &args.database,
+        };
+        extraction
+            .run(&site, &args.beside, request.pod_timeout, printer)
+            .await
     };
     match run_async(false, work) {
         Ok(backup) => printer.show(&StoredBackup::new(&Place::Local(args.to.clone()), &backup)),
@@ -56,18 +68,37 @@ impl Extraction<'_> {
         pod_timeout: Duration,
         printer: &mut Printer,
     ) -> Result<Backup, Failure> {
-        let later = if let Some(until) = self.to_time { Some((site.with_logs(pod_timeout).await?, until)) } else { None };
-        let accepts = |backup: &Backup| later.as_ref().map_or(Ok(()), |(seen, until)| window(seen, backup, *until).map(drop));
+        let later = if let Some(until) = self.to_time {
+            Some((site.with_logs(pod_timeout).await?, until))
+        } else {
+            None
+        };
+        let accepts = |backup: &Backup| {
+            later.as_ref().map_or(Ok(()), |(seen, until)| {
+                window(seen, backup, *until).map(drop)
+            })
+        };
         let extracting = async |drill: &Drill, backup: &Backup, printer: &mut Printer| {
             let as_of = match &later {
-                Some((seen, until)) => (*until, Some(advanced(site, drill, seen, backup, *until, printer).await?)),
+                Some((seen, until)) => (
+                    *until,
+                    Some(advanced(site, drill, seen, backup, *until, printer).await?),
+                ),
                 None => (backup.as_of(), backup.gtid.clone()),
             };
             let mut contents = drill.contents().await.map_err(|why| failed(&why))?;
             contents.databases = wanted(contents.databases, self.databases, "the backup")?;
             contents.events.clone_from(&backup.contents.events);
-            let names: Vec<&str> = contents.databases.iter().map(|database| database.name.as_str()).collect();
-            printer.progress(&format!("dumping {} from the temporary server to {}", listed(&names), self.to.display()));
+            let names: Vec<&str> = contents
+                .databases
+                .iter()
+                .map(|database| database.name.as_str())
+                .collect();
+            printer.progress(&format!(
+                "dumping {} from the temporary server to {}",
+                listed(&names),
+                self.to.display()
+            ));
             let told = printer.transfer(ExpectedSize::Uncompressed(contents.data_bytes()));
             let order = Order {
                 api: drill.api(),
@@ -81,10 +112,18 @@ impl Extraction<'_> {
                 as_of: Some(as_of),
                 clock: site.process.clock,
             };
-            order.make(To::Local(self.to), told).await.map_err(|why| failed(&why))
+            order
+                .make(To::Local(self.to), told)
+                .await
+                .map_err(|why| failed(&why))
         };
-        let (_, _, made) =
-            Rehearsal { near: self.near, starts: true, accepts: &accepts }.run(site, beside, printer, extracting).await?;
+        let (_, _, made) = Rehearsal {
+            near: self.near,
+            starts: true,
+            accepts: &accepts,
+        }
+        .run(site, beside, printer, extracting)
+        .await?;
         Ok(made)
     }
 }
@@ -107,9 +146,14 @@ async fn advanced(
         failed(&why).hint("the changes since this backup cannot be applied: choose a newer one, or leave out --to-time")
     })?;
     let Some(last) = last else {
-        printer.progress(&format!("there was no change between the backup and {until}"));
+        printer.progress(&format!(
+            "there was no change between the backup and {until}"
+        ));
         return Ok(since);
     };
-    printer.progress(&format!("the last change is {}, from {}", last.gtid, last.at));
+    printer.progress(&format!(
+        "the last change is {}, from {}",
+        last.gtid, last.at
+    ));
     Ok(last.gtid)
 }

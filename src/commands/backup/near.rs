@@ -36,23 +36,49 @@ impl Near {
     }
 
     /// Copies a backup from a bucket to the current folder, and checks a local one.
-    pub(in crate::commands) async fn get(place: &Place, process: &Process, printer: &mut Printer) -> Result<Self, Failure> {
+    pub(in crate::commands) async fn get(
+        place: &Place,
+        process: &Process,
+        printer: &mut Printer,
+    ) -> Result<Self, Failure> {
         let (bucket, key) = match place {
             Place::Bucket { bucket, key } => (bucket, key),
-            Place::Local(file) => return Ok(Self { place: place.clone(), backup: Some(whole(file)?), copy: None }),
-            Place::Claim(_) | Place::Snapshot(_) => return Ok(Self { place: place.clone(), backup: None, copy: None }),
+            Place::Local(file) => {
+                return Ok(Self {
+                    place: place.clone(),
+                    backup: Some(whole(file)?),
+                    copy: None,
+                });
+            }
+            Place::Claim(_) | Place::Snapshot(_) => {
+                return Ok(Self {
+                    place: place.clone(),
+                    backup: None,
+                    copy: None,
+                });
+            }
         };
         let objects = ObjectStore::new(bucket, &process.env)?;
-        let copy = PathBuf::from(format!("{}.copy-{}", last(key), process.clock.now().strftime("%Y%m%dT%H%M%SZ")));
+        let copy = PathBuf::from(format!(
+            "{}.copy-{}",
+            last(key),
+            process.clock.now().strftime("%Y%m%dT%H%M%SZ")
+        ));
         free(&copy)?;
         let backup = fetch(&objects, place, key, Some(&copy), process, printer).await?;
-        Ok(Self { place: Place::Local(copy.clone()), backup: Some(backup), copy: Some(copy) })
+        Ok(Self {
+            place: Place::Local(copy.clone()),
+            backup: Some(backup),
+            copy: Some(copy),
+        })
     }
 }
 
 /// The last part of a key, as the name of a local file.
 pub(in crate::commands) fn last(key: &str) -> &str {
-    key.rsplit('/').find(|part| !part.is_empty()).unwrap_or("backup")
+    key.rsplit('/')
+        .find(|part| !part.is_empty())
+        .unwrap_or("backup")
 }
 
 /// Reads an object to its end, and compares its checksum. `to`: a local file for it.
@@ -66,31 +92,43 @@ pub(in crate::commands) async fn fetch(
 ) -> Result<Backup, Failure> {
     if key.is_empty() {
         return Err(
-            Failure::new(Kind::Usage, format!("{place} names no backup")).hint(format!("`backup list {place}` shows them"))
+            Failure::new(Kind::Usage, format!("{place} names no backup"))
+                .hint(format!("`backup list {place}` shows them")),
         );
     }
     if let Some(to) = to {
         printer.progress(&format!("copying {place} to {}", to.display()));
     }
     let fetching = async {
-        let backup = objects.backup(key).await.map_err(|why| Failure::new(Kind::Other, why.to_string()))?;
+        let backup = objects
+            .backup(key)
+            .await
+            .map_err(|why| Failure::new(Kind::Other, why.to_string()))?;
         let told = printer.transfer(ExpectedSize::About(backup.dump.size_bytes));
-        objects.fetch(key, &backup, to, told).await.map(|()| backup).map_err(|why| useless(why.to_string()))
+        objects
+            .fetch(key, &backup, to, told)
+            .await
+            .map(|()| backup)
+            .map_err(|why| useless(why.to_string()))
     };
     until_interrupted(process.signals, fetching).await
 }
 
 /// A local backup, after a comparison of its checksum.
 pub(in crate::commands) fn whole(file: &Path) -> Result<Backup, Failure> {
-    described(file).and_then(|backup| intact(file, &backup.dump).map(|()| backup)).map_err(useless)
+    described(file)
+        .and_then(|backup| intact(file, &backup.dump).map(|()| backup))
+        .map_err(useless)
 }
 
 pub(super) fn useless(why: String) -> Failure {
-    Failure::new(Kind::Other, why).hint("if this repeats, do not rely on this backup: make a new one")
+    Failure::new(Kind::Other, why)
+        .hint("if this repeats, do not rely on this backup: make a new one")
 }
 
 pub(in crate::commands) fn file_of(on: &OnClaim) -> Result<&str, Failure> {
     on.file.as_deref().ok_or_else(|| {
-        Failure::new(Kind::Usage, format!("{on} is a whole volume")).hint(format!("name a file: `backup list {on}` shows them"))
+        Failure::new(Kind::Usage, format!("{on} is a whole volume"))
+            .hint(format!("name a file: `backup list {on}` shows them"))
     })
 }

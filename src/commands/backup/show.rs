@@ -16,7 +16,11 @@ pub fn show(request: &Request, args: &ShowArgs, process: &Process, printer: &mut
         let site = Site::find(request, args.target.as_ref(), None, process).await?;
         let seen = site.with_logs(request.pod_timeout).await?;
         let cron_jobs = backup_cron_jobs(&site.api, &seen).await;
-        let named = if let Some(place) = &args.from { Some((place.to_string(), site.described(place).await?)) } else { None };
+        let named = if let Some(place) = &args.from {
+            Some((place.to_string(), site.described(place).await?))
+        } else {
+            None
+        };
         Ok(BackupSummary::new(&seen, &cron_jobs, named))
     };
     match run_async(false, work) {

@@ -50,11 +50,19 @@ impl<'a> Site<'a> {
         of: Option<&str>,
         process: &'a Process,
     ) -> Result<Self, Failure> {
-        let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
         let api = with_password(api, request.password_from.as_ref(), false).await?;
         let target = match (like, of) {
             (None, Some(name)) if get_stateful_set(&api, api.namespace(), name).await.is_ok() => {
-                Target { namespace: api.namespace().to_owned(), name: name.to_owned() }
+                Target {
+                    namespace: api.namespace().to_owned(),
+                    name: name.to_owned(),
+                }
             }
             (like, _) => changed_target(&api, like, false, process.terminal).await?,
         };
@@ -62,30 +70,59 @@ impl<'a> Site<'a> {
     }
 
     /// Any cluster will do, for a helper that only reads files.
-    pub(super) async fn any(request: &Request, like: Option<&TargetName>, process: &'a Process) -> Result<Self, Failure> {
-        let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+    pub(super) async fn any(
+        request: &Request,
+        like: Option<&TargetName>,
+        process: &'a Process,
+    ) -> Result<Self, Failure> {
+        let api = connect(
+            &(&request.connection).into(),
+            &process.env,
+            process.home.as_deref(),
+        )
+        .await?;
         let target = match like {
             Some(_) => changed_target(&api, like, false, process.terminal).await?,
             None => {
-                let sets = list_stateful_sets(&api, Scope::Namespace(api.namespace()), None).await?;
+                let sets =
+                    list_stateful_sets(&api, Scope::Namespace(api.namespace()), None).await?;
                 let set = sets.into_iter().next().ok_or_else(|| {
-                    let text = format!("namespace {} has no cluster whose image a helper pod could use", api.namespace());
+                    let text = format!(
+                        "namespace {} has no cluster whose image a helper pod could use",
+                        api.namespace()
+                    );
                     Failure::new(Kind::NotFound, text)
                 })?;
-                Target { namespace: set.namespace, name: set.name }
+                Target {
+                    namespace: set.namespace,
+                    name: set.name,
+                }
             }
         };
         Self::of(api, target, process).await
     }
 
-    pub(super) async fn of(api: Api, target: Target, process: &'a Process) -> Result<Self, Failure> {
+    pub(super) async fn of(
+        api: Api,
+        target: Target,
+        process: &'a Process,
+    ) -> Result<Self, Failure> {
         let set = get_stateful_set(&api, &target.namespace, &target.name).await?;
         let whole = whole_set(&api, &target).await?;
-        Ok(Self { api, target, process, set, whole })
+        Ok(Self {
+            api,
+            target,
+            process,
+            set,
+            whole,
+        })
     }
 
     fn template(&self) -> Template<'_> {
-        Template { set: &self.set, template: &self.whole["spec"]["template"] }
+        Template {
+            set: &self.set,
+            template: &self.whole["spec"]["template"],
+        }
     }
 
     /// Several commands may run at the same time.
@@ -99,39 +136,84 @@ impl<'a> Site<'a> {
     }
 
     /// A helper in which a temporary server runs on a backup.
-    pub(super) async fn drill(&self, place: &Place, backup: &Backup, image: Option<&str>) -> Result<Helper, String> {
-        let snapshot = if let Place::Snapshot(name) = place { Some((name.as_str(), backup.dump.size_bytes)) } else { None };
+    pub(super) async fn drill(
+        &self,
+        place: &Place,
+        backup: &Backup,
+        image: Option<&str>,
+    ) -> Result<Helper, String> {
+        let snapshot = if let Place::Snapshot(name) = place {
+            Some((name.as_str(), backup.dump.size_bytes))
+        } else {
+            None
+        };
         let volume = match self.volume().await {
             Some(spec) => DrillVolume::Ephemeral(claim_like(&spec, snapshot)),
             None if snapshot.is_none() => DrillVolume::Node,
-            None => return Err(format!("{} has no PVC whose storage class could restore the snapshot", self.set.name)),
+            None => {
+                return Err(format!(
+                    "{} has no PVC whose storage class could restore the snapshot",
+                    self.set.name
+                ));
+            }
         };
-        self.template().drill(&self.mark(), &volume, if let Place::Claim(on) = place { Some(&on.claim) } else { None }, image)
+        self.template().drill(
+            &self.mark(),
+            &volume,
+            if let Place::Claim(on) = place {
+                Some(&on.claim)
+            } else {
+                None
+            },
+            image,
+        )
     }
 
     /// The spec of the largest PVC of a member: that of its data. It may have been expanded since it was made from its template.
     async fn volume(&self) -> Option<Value> {
-        let templates = self.whole["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten();
+        let templates = self.whole["spec"]["volumeClaimTemplates"]
+            .as_array()
+            .into_iter()
+            .flatten();
         let mut specs: Vec<Value> = templates.map(|template| template["spec"].clone()).collect();
-        let named = self.set.layout.named_claims.values().filter(|_| self.set.claim_templates.is_empty()).cloned();
+        let named = self
+            .set
+            .layout
+            .named_claims
+            .values()
+            .filter(|_| self.set.claim_templates.is_empty())
+            .cloned();
         for name in self.set.claims_of(Ordinal(self.set.start)).chain(named) {
             let claim = read(&self.api, Resource::Claims, &self.target.namespace, &name).await;
             specs.extend(claim.map(|mut claim| claim["spec"].take()));
         }
         // No class: its volume was created by hand, and no new one would be.
-        specs.into_iter().max_by_key(claim_size).filter(|spec| spec["storageClassName"] != "")
+        specs
+            .into_iter()
+            .max_by_key(claim_size)
+            .filter(|spec| spec["storageClassName"] != "")
     }
 
     /// The description of a backup, without reading the backup itself.
     pub(in crate::commands) async fn described(&self, place: &Place) -> Result<Backup, Failure> {
         let found = match place {
             Place::Local(file) => described(file).map_err(Why::Failed),
-            Place::Bucket { bucket, key } => ObjectStore::new(bucket, &self.process.env)?.backup(key).await,
+            Place::Bucket { bucket, key } => {
+                ObjectStore::new(bucket, &self.process.env)?
+                    .backup(key)
+                    .await
+            }
             Place::Snapshot(name) => snapshot::described(&self.api, name).await,
             Place::Claim(on) => {
                 let file = file_of(on)?;
-                let reading = |pod| async { Ok(Store::new(&self.api, pod).map_err(|why| failed(&why))?.backup(file).await) };
-                Box::pin(self.beside(self.store(&on.claim, false), &Beside::default(), reading)).await?
+                let reading = |pod| async {
+                    Ok(Store::new(&self.api, pod)
+                        .map_err(|why| failed(&why))?
+                        .backup(file)
+                        .await)
+                };
+                Box::pin(self.beside(self.store(&on.claim, false), &Beside::default(), reading))
+                    .await?
             }
         };
         found.map_err(|why| failed(&why))
@@ -139,20 +221,38 @@ impl<'a> Site<'a> {
 
     /// The cluster as `status` sees it, with the record of its last backup.
     pub(super) async fn seen(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
-        let depth = Depth { exec: true, pod_timeout, clock: self.process.clock };
+        let depth = Depth {
+            exec: true,
+            pod_timeout,
+            clock: self.process.clock,
+        };
         Box::pin(observe::with_journal(&self.api, &self.target, depth)).await
     }
 
     /// The same, with the beginnings of its binary logs.
-    pub(in crate::commands) async fn with_logs(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
-        let (mut seen, depth) = (self.seen(pod_timeout).await?, Depth { exec: true, pod_timeout, clock: self.process.clock });
+    pub(in crate::commands) async fn with_logs(
+        &self,
+        pod_timeout: Duration,
+    ) -> Result<Snapshot, Failure> {
+        let (mut seen, depth) = (
+            self.seen(pod_timeout).await?,
+            Depth {
+                exec: true,
+                pod_timeout,
+                clock: self.process.clock,
+            },
+        );
         Box::pin(observe::every_binary_log(&self.api, &mut seen, depth)).await;
         Ok(seen)
     }
 
     /// Records a backup of this cluster for `status`.
     pub(super) async fn record(&self, place: &Place, backup: &Backup) -> Result<(), Denied> {
-        let path = if let Place::Local(path) = place { std::path::absolute(path).ok() } else { None };
+        let path = if let Place::Local(path) = place {
+            std::path::absolute(path).ok()
+        } else {
+            None
+        };
         let last = LastBackup {
             place: path.map_or_else(|| place.to_string(), |path| path.display().to_string()),
             on: matches!(place, Place::Local(_)).then(|| self.process.who.clone()),
@@ -174,10 +274,21 @@ impl<'a> Site<'a> {
     where
         F: Future<Output = Result<T, Failure>>,
     {
-        let helper = helper.map_err(|why| Failure::new(Kind::Other, format!("no helper pod can be made: {why}")))?;
+        let helper = helper.map_err(|why| {
+            Failure::new(Kind::Other, format!("no helper pod can be made: {why}"))
+        })?;
         self.has_claims(&helper).await?;
-        let helpers = Helpers::new(&self.api, &self.target.namespace, self.process.clock, self.process.pace.check);
-        let denied = helpers.prove(std::slice::from_ref(&helper)).await.into_values().next();
+        let helpers = Helpers::new(
+            &self.api,
+            &self.target.namespace,
+            self.process.clock,
+            self.process.pace.check,
+        );
+        let denied = helpers
+            .prove(std::slice::from_ref(&helper))
+            .await
+            .into_values()
+            .next();
         if let Some(denied) = denied {
             return Err(unmade(denied));
         }
@@ -185,9 +296,16 @@ impl<'a> Site<'a> {
             let worked = helpers.with_pod(&helper, work).await;
             worked.map_err(|why| failed(&why))?
         };
-        let worked = until_interrupted(self.process.signals, limited(args.timeout, "nothing was made", Box::pin(working))).await;
+        let worked = until_interrupted(
+            self.process.signals,
+            limited(args.timeout, "nothing was made", Box::pin(working)),
+        )
+        .await;
         // Also after Ctrl-C. After a second one, the pod ends at its own deadline.
-        let left = until_interrupted(self.process.signals, async { Ok(Box::pin(helpers.remove_all()).await) }).await;
+        let left = until_interrupted(self.process.signals, async {
+            Ok(Box::pin(helpers.remove_all()).await)
+        })
+        .await;
         let left = left.unwrap_or_else(|_| vec![helper.name.clone()]);
         let worked = worked.map_err(|failure| match failure.kind {
             Kind::Interrupted => failure.and("the cluster was not changed"),
@@ -195,7 +313,10 @@ impl<'a> Site<'a> {
         });
         worked.map_err(|failure| match left.is_empty() {
             true => failure,
-            false => failure.and(&format!("not removed yet: {}, which ends by itself", left.join(", "))),
+            false => failure.and(&format!(
+                "not removed yet: {}, which ends by itself",
+                left.join(", ")
+            )),
         })
     }
 }
@@ -204,8 +325,14 @@ impl Site<'_> {
     /// A pod would wait for a PVC that does not exist.
     async fn has_claims(&self, helper: &Helper) -> Result<(), Failure> {
         for (claim, _) in &helper.claims {
-            if matches!(read(&self.api, Resource::Claims, &self.target.namespace, claim).await, Err(Denied::Gone)) {
-                let text = format!("there is no PVC {claim} in namespace {}", self.target.namespace);
+            if matches!(
+                read(&self.api, Resource::Claims, &self.target.namespace, claim).await,
+                Err(Denied::Gone)
+            ) {
+                let text = format!(
+                    "there is no PVC {claim} in namespace {}",
+                    self.target.namespace
+                );
                 return Err(Failure::new(Kind::NotFound, text).hint("`kubectl get pvc` shows them"));
             }
         }
@@ -215,17 +342,26 @@ impl Site<'_> {
 
 fn unmade(denied: Denied) -> Failure {
     match denied {
-        Denied::Forbidden(permission) => {
-            Failure::new(Kind::Forbidden, "a helper pod is required, and you may not create one".to_owned())
-                .hint(format!("you need the permission to {permission}"))
-        }
-        denied => {
-            Failure::new(Kind::Other, format!("a helper pod is required, and the API server rejects it: {}", Why::from(denied)))
-        }
+        Denied::Forbidden(permission) => Failure::new(
+            Kind::Forbidden,
+            "a helper pod is required, and you may not create one".to_owned(),
+        )
+        .hint(format!("you need the permission to {permission}")),
+        denied => Failure::new(
+            Kind::Other,
+            format!(
+                "a helper pod is required, and the API server rejects it: {}",
+                Why::from(denied)
+            ),
+        ),
     }
 }
 
 pub(in crate::commands) fn failed(why: &Why) -> Failure {
-    let kind = if matches!(why, Why::Forbidden(_)) { Kind::Forbidden } else { Kind::Other };
+    let kind = if matches!(why, Why::Forbidden(_)) {
+        Kind::Forbidden
+    } else {
+        Kind::Other
+    };
     Failure::new(kind, why.to_string())
 }

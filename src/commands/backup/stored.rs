@@ -24,11 +24,19 @@ use super::site::{Site, failed};
 /// `backup list`.
 pub fn list(request: &Request, args: &List, process: &Process, printer: &mut Printer) -> Exit {
     let now = process.clock.now();
-    let folder = args.folder.clone().unwrap_or_else(|| Place::Local(".".into()));
+    let folder = args
+        .folder
+        .clone()
+        .unwrap_or_else(|| Place::Local(".".into()));
     let found = match &folder {
         Place::Local(path) => all(path)
             .map(|found| BackupList::stored(&folder, found, now))
-            .map_err(|problem| Failure::new(Kind::NotFound, format!("the folder {} cannot be read: {problem}", path.display()))),
+            .map_err(|problem| {
+                Failure::new(
+                    Kind::NotFound,
+                    format!("the folder {} cannot be read: {problem}", path.display()),
+                )
+            }),
         Place::Claim(OnClaim { file: Some(_), .. }) => {
             let failure = Failure::new(Kind::Usage, format!("{folder} is a file"));
             Err(failure.hint("list a whole volume: pvc/NAME"))
@@ -42,11 +50,19 @@ pub fn list(request: &Request, args: &List, process: &Process, printer: &mut Pri
             Ok(BackupList::stored(&folder, files.await?, now))
         }),
         Place::Bucket { bucket, key } => run_async(process.signals, async {
-            let files = ObjectStore::new(bucket, &process.env)?.list(key).await.map_err(|why| failed(&why))?;
+            let files = ObjectStore::new(bucket, &process.env)?
+                .list(key)
+                .await
+                .map_err(|why| failed(&why))?;
             Ok(BackupList::stored(&folder, files, now))
         }),
         Place::Snapshot(prefix) => run_async(process.signals, async {
-            let api = connect(&(&request.connection).into(), &process.env, process.home.as_deref()).await?;
+            let api = connect(
+                &(&request.connection).into(),
+                &process.env,
+                process.home.as_deref(),
+            )
+            .await?;
             let mut found = snapshot::list(&api).await.map_err(|why| failed(&why))?;
             found.retain(|stored| stored.name.starts_with(prefix));
             Ok(BackupList::stored(&folder, found, now))
@@ -62,7 +78,9 @@ pub fn list(request: &Request, args: &List, process: &Process, printer: &mut Pri
 pub fn verify(request: &Request, args: &Verify, process: &Process, printer: &mut Printer) -> Exit {
     let checked = match args.level {
         Level::Checksum => run_async(false, compared(request, args, process, printer)),
-        Level::Prepare | Level::Start => run_async(false, restored(request, args, process, printer)),
+        Level::Prepare | Level::Start => {
+            run_async(false, restored(request, args, process, printer))
+        }
     };
     match checked {
         Ok(backup) => printer.show(&backup),
@@ -70,52 +88,120 @@ pub fn verify(request: &Request, args: &Verify, process: &Process, printer: &mut
     }
 }
 
-async fn compared(request: &Request, args: &Verify, process: &Process, printer: &mut Printer) -> Result<StoredBackup, Failure> {
+async fn compared(
+    request: &Request,
+    args: &Verify,
+    process: &Process,
+    printer: &mut Printer,
+) -> Result<StoredBackup, Failure> {
     let place = &args.file;
-    let unknown = || Failure::new(Kind::Unobserved, format!("{place} has no checksum to compare")).hint("add --level start");
+    let unknown = || {
+        Failure::new(
+            Kind::Unobserved,
+            format!("{place} has no checksum to compare"),
+        )
+        .hint("add --level start")
+    };
     let backup = match place {
         Place::Local(file) => whole(file)?,
         Place::Bucket { bucket, key } => {
-            fetch(&ObjectStore::new(bucket, &process.env)?, place, key, None, process, printer).await?
+            fetch(
+                &ObjectStore::new(bucket, &process.env)?,
+                place,
+                key,
+                None,
+                process,
+                printer,
+            )
+            .await?
         }
         Place::Claim(on) => {
-            let (file, site) = (file_of(on)?, Site::any(request, args.beside.like.as_ref(), process).await?);
+            let (file, site) = (
+                file_of(on)?,
+                Site::any(request, args.beside.like.as_ref(), process).await?,
+            );
             let comparing = |pod| async {
                 let store = Store::new(&site.api, pod).map_err(|why| failed(&why))?;
-                store.intact(file).await.map_err(|why| useless(why.to_string()))
+                store
+                    .intact(file)
+                    .await
+                    .map_err(|why| useless(why.to_string()))
             };
-            site.beside(site.store(&on.claim, false), &args.beside, comparing).await?
+            site.beside(site.store(&on.claim, false), &args.beside, comparing)
+                .await?
         }
         Place::Snapshot(_) => return Err(unknown()),
     };
-    backup.dump.sha256.as_ref().map(|_| StoredBackup::new(place, &backup)).ok_or_else(unknown)
+    backup
+        .dump
+        .sha256
+        .as_ref()
+        .map(|_| StoredBackup::new(place, &backup))
+        .ok_or_else(unknown)
 }
 
-async fn restored(request: &Request, args: &Verify, process: &Process, printer: &mut Printer) -> Result<StoredBackup, Failure> {
+async fn restored(
+    request: &Request,
+    args: &Verify,
+    process: &Process,
+    printer: &mut Printer,
+) -> Result<StoredBackup, Failure> {
     let near = Near::get(&args.file, process, printer).await?;
     let site = Site::find(request, args.beside.like.as_ref(), near.cluster(), process).await?;
     let starts = args.level == Level::Start;
     let accepts = |backup: &Backup| match backup.method {
         method if starts || method == Method::Physical => Ok(()),
-        _ => Err(Failure::new(Kind::Usage, "only a backup of mariadb-backup can be prepared").hint("use --level start")),
+        _ => Err(Failure::new(
+            Kind::Usage,
+            "only a backup of mariadb-backup can be prepared",
+        )
+        .hint("use --level start")),
     };
     let checking = async |drill: &Drill, backup: &Backup, _: &mut Printer| {
         if !starts {
             return Ok(None);
         }
         let bad = |why: Why| useless(why.to_string());
-        let (inventory, there) = (drill.check().await.map_err(bad)?, drill.contents().await.map_err(bad)?);
+        let (inventory, there) = (
+            drill.check().await.map_err(bad)?,
+            drill.contents().await.map_err(bad)?,
+        );
         missing(&backup.contents, &there).map_or(Ok(()), |missing| Err(useless(missing)))?;
-        Ok(Some((inventory, wanted(there.databases, &[], "the backup")?)))
+        Ok(Some((
+            inventory,
+            wanted(there.databases, &[], "the backup")?,
+        )))
     };
-    let (backup, seconds, read) =
-        Rehearsal { near: &near, starts, accepts: &accepts }.run(&site, &args.beside, printer, checking).await?;
+    let (backup, seconds, read) = Rehearsal {
+        near: &near,
+        starts,
+        accepts: &accepts,
+    }
+    .run(&site, &args.beside, printer, checking)
+    .await?;
     let shown = StoredBackup::new(&args.file, &backup);
     Ok(match read {
-        Some((Inventory { tables, rows, position }, databases)) => {
-            StoredBackup { databases, restored: Some(Restored { seconds, tables, rows: rows.to_string(), position }), ..shown }
-        }
-        None => StoredBackup { prepared_seconds: Some(seconds), ..shown },
+        Some((
+            Inventory {
+                tables,
+                rows,
+                position,
+            },
+            databases,
+        )) => StoredBackup {
+            databases,
+            restored: Some(Restored {
+                seconds,
+                tables,
+                rows: rows.to_string(),
+                position,
+            }),
+            ..shown
+        },
+        None => StoredBackup {
+            prepared_seconds: Some(seconds),
+            ..shown
+        },
     })
 }
 
@@ -140,7 +226,10 @@ impl Rehearsal<'_> {
         let place = &self.near.place;
         let backup = site.described(place).await?;
         (self.accepts)(&backup)?;
-        printer.progress(&format!("starting a helper pod like those of {}", site.target.name));
+        printer.progress(&format!(
+            "starting a helper pod like those of {}",
+            site.target.name
+        ));
         let helper = site.drill(place, &backup, beside.image.as_deref()).await;
         let (seconds, result) = site.beside(helper, beside, |pod| async {
             let drill = Drill::new(&site.api, pod).map_err(|why| failed(&why))?;
@@ -167,7 +256,12 @@ impl Rehearsal<'_> {
 
 /// A database that the backup should contain and does not, as one sentence. Clients may have created and dropped tables meanwhile.
 fn missing(wanted: &Contents, there: &Contents) -> Option<String> {
-    let is_there = |database: &&Database| there.databases.iter().any(|found| found.name == database.name);
+    let is_there = |database: &&Database| {
+        there
+            .databases
+            .iter()
+            .any(|found| found.name == database.name)
+    };
     wanted
         .databases
         .iter()

@@ -12,7 +12,8 @@ use crate::carry_out::prepare::{Preparation, take, whole_set};
 use crate::cli::Request;
 use crate::cli::galera::{Bootstrap, BootstrapFlags, Recover};
 use crate::cli::operation::{
-    ChangeVerb, Failover, OfPod, RebuildArgs, RestartArgs, Routing, ScaleArgs, SwitchoverArgs, UpgradeArgs, Whole,
+    ChangeVerb, Failover, OfPod, RebuildArgs, RestartArgs, Routing, ScaleArgs, SwitchoverArgs,
+    UpgradeArgs, Whole,
 };
 use crate::cli::pod_name::PodName;
 use crate::cli::pvc::{Expand, Prune};
@@ -25,7 +26,9 @@ use crate::decide::operation::prospect::Prospect;
 use crate::decide::operation::scale::Volumes;
 use crate::decide::operation::switchover::{Promotion, failover as failing};
 use crate::decide::operation::waits::Waits;
-use crate::decide::operation::{choice, rebuild as rebuilding, scale as scaling, upgrade as upgrading};
+use crate::decide::operation::{
+    choice, rebuild as rebuilding, scale as scaling, upgrade as upgrading,
+};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::names::{Ordinal, Target};
 use crate::model::target_name::TargetName;
@@ -36,7 +39,12 @@ use crate::process::{Process, until_interrupted};
 
 use super::desk::{Desk, carry_out, confirm, run, untouched};
 
-pub fn change(request: &Request, verb: &ChangeVerb, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn change(
+    request: &Request,
+    verb: &ChangeVerb,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     match verb {
         ChangeVerb::Stop(args) => whole(&Intent::Stop, request, args, process, printer),
         ChangeVerb::Start(args) => whole(&Intent::Start, request, args, process, printer),
@@ -52,47 +60,129 @@ pub fn change(request: &Request, verb: &ChangeVerb, process: &mut Process, print
 }
 
 /// `galera recover`.
-pub fn recover(request: &Request, args: &Recover, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn recover(
+    request: &Request,
+    args: &Recover,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     let intent = Intent::Recover(recovery(args.flags, None));
     whole(&intent, request, &args.whole, process, printer)
 }
 
-fn scale(request: &Request, args: &ScaleArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn scale(
+    request: &Request,
+    args: &ScaleArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     let volumes = match (args.reuse_pvcs, args.prune_pvcs) {
         (true, _) => Volumes::Reuse,
         (_, true) => Volumes::Prune,
         _ => Volumes::Refuse,
     };
     let accepted = accepted(&args.accept_data_loss);
-    let asked = scaling::ScaleRequest { replicas: args.replicas, current: args.current_replicas, volumes, accepted };
-    whole(&Intent::Scale(asked), request, &args.whole, process, printer)
+    let asked = scaling::ScaleRequest {
+        replicas: args.replicas,
+        current: args.current_replicas,
+        volumes,
+        accepted,
+    };
+    whole(
+        &Intent::Scale(asked),
+        request,
+        &args.whole,
+        process,
+        printer,
+    )
 }
 
-fn rebuild(request: &Request, args: &RebuildArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn rebuild(
+    request: &Request,
+    args: &RebuildArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     let accepted = accepted(&args.one.accept_data_loss);
-    let intent = |ordinal| Intent::Rebuild(rebuilding::RebuildRequest { ordinal, new_volume: args.new_volume, accepted });
+    let intent = |ordinal| {
+        Intent::Rebuild(rebuilding::RebuildRequest {
+            ordinal,
+            new_volume: args.new_volume,
+            accepted,
+        })
+    };
     of_pod(intent, request, &args.one, process, printer)
 }
 
-fn upgrade(request: &Request, args: &UpgradeArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn upgrade(
+    request: &Request,
+    args: &UpgradeArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     let (image, partition) = (args.image.clone(), args.partition);
-    let intent = Intent::Upgrade(upgrading::UpgradeRequest { image, partition, skips_lts: args.allow_lts_skip });
+    let intent = Intent::Upgrade(upgrading::UpgradeRequest {
+        image,
+        partition,
+        skips_lts: args.allow_lts_skip,
+    });
     // With --follow, only the partition changes: what Argo CD or Flux sets is left to it.
-    let whole_args = Whole { gitops_paused: args.whole.gitops_paused || args.follow, ..args.whole.clone() };
+    let whole_args = Whole {
+        gitops_paused: args.whole.gitops_paused || args.follow,
+        ..args.whole.clone()
+    };
     whole(&intent, request, &whole_args, process, printer)
 }
 
-fn restart(request: &Request, args: &RestartArgs, process: &mut Process, printer: &mut Printer) -> Exit {
-    let Some(pod) = &args.pod else { return whole(&Intent::Restart(None), request, &args.whole, process, printer) };
-    let Some((set, ordinal)) = member(&pod.0) else { return no_member(&pod.0, printer) };
-    if let Some(other) = args.whole.target.as_ref().map(TargetName::name).filter(|name| *name != set) {
-        return printer.fail(&Failure::new(Kind::Usage, format!("{} is no pod of {other}", pod.0)));
+fn restart(
+    request: &Request,
+    args: &RestartArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    let Some(pod) = &args.pod else {
+        return whole(
+            &Intent::Restart(None),
+            request,
+            &args.whole,
+            process,
+            printer,
+        );
+    };
+    let Some((set, ordinal)) = member(&pod.0) else {
+        return no_member(&pod.0, printer);
+    };
+    if let Some(other) = args
+        .whole
+        .target
+        .as_ref()
+        .map(TargetName::name)
+        .filter(|name| *name != set)
+    {
+        return printer.fail(&Failure::new(
+            Kind::Usage,
+            format!("{} is no pod of {other}", pod.0),
+        ));
     }
     let target = Some(TargetName::Any(set.to_owned()));
-    whole(&Intent::Restart(Some(ordinal)), request, &Whole { target, ..args.whole.clone() }, process, printer)
+    whole(
+        &Intent::Restart(Some(ordinal)),
+        request,
+        &Whole {
+            target,
+            ..args.whole.clone()
+        },
+        process,
+        printer,
+    )
 }
 
-fn switchover(request: &Request, args: &SwitchoverArgs, process: &mut Process, printer: &mut Printer) -> Exit {
+fn switchover(
+    request: &Request,
+    args: &SwitchoverArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     let name = |pod: &Option<PodName>| pod.as_ref().map(|pod| pod.0.clone());
     let promotion = Promotion {
         to: name(&args.to),
@@ -102,13 +192,32 @@ fn switchover(request: &Request, args: &SwitchoverArgs, process: &mut Process, p
         drain: args.drain.map(|time| time.as_secs()),
     };
     let to = promotion.to.clone();
-    promote(&Intent::Switchover(promotion), to, request, &args.whole, process, printer)
+    promote(
+        &Intent::Switchover(promotion),
+        to,
+        request,
+        &args.whole,
+        process,
+        printer,
+    )
 }
 
-fn failover(request: &Request, args: &Failover, process: &mut Process, printer: &mut Printer) -> Exit {
+fn failover(
+    request: &Request,
+    args: &Failover,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     let to = args.to.as_ref().map(|pod| pod.0.clone());
-    let (external, accepted) = (args.routing == Routing::External, accepted(&args.accept_data_loss));
-    let intent = Intent::Failover(failing::FailoverRequest { to: to.clone(), external, accepted });
+    let (external, accepted) = (
+        args.routing == Routing::External,
+        accepted(&args.accept_data_loss),
+    );
+    let intent = Intent::Failover(failing::FailoverRequest {
+        to: to.clone(),
+        external,
+        accepted,
+    });
     promote(&intent, to, request, &args.whole, process, printer)
 }
 
@@ -121,20 +230,42 @@ fn promote(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let of_pod = to.as_deref().and_then(member).map(|(set, _)| TargetName::Any(set.to_owned()));
+    let of_pod = to
+        .as_deref()
+        .and_then(member)
+        .map(|(set, _)| TargetName::Any(set.to_owned()));
     let target = args.target.clone().or(of_pod);
-    whole(intent, request, &Whole { target, ..args.clone() }, process, printer)
+    whole(
+        intent,
+        request,
+        &Whole {
+            target,
+            ..args.clone()
+        },
+        process,
+        printer,
+    )
 }
 
 /// `galera bootstrap`.
-pub fn bootstrap(request: &Request, args: &Bootstrap, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn bootstrap(
+    request: &Request,
+    args: &Bootstrap,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     let accepted = accepted(&args.one.accept_data_loss);
-    let intent = |ordinal| Intent::Recover(recovery(args.flags, Some(Choice { ordinal, accepted })));
+    let intent =
+        |ordinal| Intent::Recover(recovery(args.flags, Some(Choice { ordinal, accepted })));
     of_pod(intent, request, &args.one, process, printer)
 }
 
 const fn recovery(flags: BootstrapFlags, choice: Option<Choice>) -> choice::RecoveryRequest {
-    choice::RecoveryRequest { choice, members: flags.replicas, holds: flags.hold_traffic }
+    choice::RecoveryRequest {
+        choice,
+        members: flags.replicas,
+        holds: flags.hold_traffic,
+    }
 }
 
 /// A command about one pod.
@@ -145,20 +276,48 @@ fn of_pod(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    let Some((set, ordinal)) = member(&args.pod.0) else { return no_member(&args.pod.0, printer) };
+    let Some((set, ordinal)) = member(&args.pod.0) else {
+        return no_member(&args.pod.0, printer);
+    };
     let target = Some(TargetName::Any(set.to_owned()));
-    let args = Whole { target, gitops_paused: args.gitops_paused, write: args.write };
+    let args = Whole {
+        target,
+        gitops_paused: args.gitops_paused,
+        write: args.write,
+    };
     whole(&intent(ordinal), request, &args, process, printer)
 }
 
 /// `pvc prune`.
-pub fn prune(request: &Request, args: &Prune, process: &mut Process, printer: &mut Printer) -> Exit {
-    of_claims(&Intent::Prune(accepted(&args.accept_data_loss)), request, (args.target.as_ref(), args.write), process, printer)
+pub fn prune(
+    request: &Request,
+    args: &Prune,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    of_claims(
+        &Intent::Prune(accepted(&args.accept_data_loss)),
+        request,
+        (args.target.as_ref(), args.write),
+        process,
+        printer,
+    )
 }
 
 /// `pvc expand`.
-pub fn expand(request: &Request, args: &Expand, process: &mut Process, printer: &mut Printer) -> Exit {
-    of_claims(&Intent::Expand(args.size.clone()), request, (args.target.as_ref(), args.write), process, printer)
+pub fn expand(
+    request: &Request,
+    args: &Expand,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    of_claims(
+        &Intent::Expand(args.size.clone()),
+        request,
+        (args.target.as_ref(), args.write),
+        process,
+        printer,
+    )
 }
 
 /// A command about PVCs, after a check that `mariadb/NAME` names a cluster of mariadb-operator.
@@ -169,12 +328,26 @@ fn of_claims(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
-    run(request, (named, write), process, printer, async |desk, api, target| {
-        if let Some(name @ TargetName::MariaDb(_)) = named {
-            Box::pin(observe::named(api, name, Depth { exec: false, ..desk.depth })).await?;
-        }
-        begin(desk, api, target, intent, false).await
-    })
+    run(
+        request,
+        (named, write),
+        process,
+        printer,
+        async |desk, api, target| {
+            if let Some(name @ TargetName::MariaDb(_)) = named {
+                Box::pin(observe::named(
+                    api,
+                    name,
+                    Depth {
+                        exec: false,
+                        ..desk.depth
+                    },
+                ))
+                .await?;
+            }
+            begin(desk, api, target, intent, false).await
+        },
+    )
 }
 
 /// The flag may be repeated, and each may name several losses.
@@ -182,10 +355,20 @@ fn accepted(losses: &[String]) -> Option<Loss> {
     (!losses.is_empty()).then(|| Loss(losses.join("+")))
 }
 
-pub(super) fn whole(intent: &Intent, request: &Request, args: &Whole, process: &mut Process, printer: &mut Printer) -> Exit {
-    run(request, (args.target.as_ref(), args.write), process, printer, async |desk, api, target| {
-        begin(desk, api, target, intent, args.gitops_paused).await
-    })
+pub(super) fn whole(
+    intent: &Intent,
+    request: &Request,
+    args: &Whole,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    run(
+        request,
+        (args.target.as_ref(), args.write),
+        process,
+        printer,
+        async |desk, api, target| begin(desk, api, target, intent, args.gitops_paused).await,
+    )
 }
 
 /// How often a plan is validated whose objects change in between: an operator that has just found an outage writes its own object several
@@ -202,15 +385,26 @@ pub async fn begin(
 ) -> Result<OperationOutput, Failure> {
     let (clock, pace) = (desk.process.clock, desk.process.pace);
     let told = OperationMessages::of(target, intent, desk.flags.clone());
-    let mut preparation = Preparation { api, target, intent, depth: desk.depth, pace, gitops_paused, waited: false };
+    let mut preparation = Preparation {
+        api,
+        target,
+        intent,
+        depth: desk.depth,
+        pace,
+        gitops_paused,
+        waited: false,
+    };
     let (signals, dry_run) = (desk.process.signals, desk.write.dry_run != DryRun::None);
     let (began, mut proofs) = (Instant::now(), 0);
     let first = async {
         loop {
             let set = whole_set(api, target).await?;
-            let mut held = Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
+            let mut held =
+                Held::read(api, target, desk.holder.clone(), clock, pace.patience).await?;
             let ready = match awaited(desk, &mut preparation, &set, &held).await? {
-                Prospect::Wait { why, limit, .. } if dry_run => return Ok(Err(told.would_wait(&why, limit))),
+                Prospect::Wait { why, limit, .. } if dry_run => {
+                    return Ok(Err(told.would_wait(&why, limit)));
+                }
                 Prospect::Wait { why, .. } => return Ok(Err(told.waited(&why, began.elapsed()))),
                 Prospect::Nothing(why) => return Ok(Err(told.nothing(why))),
                 Prospect::Reached { task, ends_current } => {
@@ -227,15 +421,21 @@ pub async fn begin(
                 DryRun::None | DryRun::Server => preparation.prove(&set, &ready).await,
             };
             proofs += 1;
-            if proofs == PROOFS || !answers.iter().flatten().any(|answer| matches!(answer, Err(Denied::Changed | Denied::Gone))) {
+            if proofs == PROOFS
+                || !answers
+                    .iter()
+                    .flatten()
+                    .any(|answer| matches!(answer, Err(Denied::Changed | Denied::Gone)))
+            {
                 return Ok(Ok((set, held, ready, answers)));
             }
         }
     };
-    let (set, mut held, ready, answers) = match until_interrupted(signals, first).await.map_err(untouched)? {
-        Ok(found) => found,
-        Err(answer) => return Ok(answer),
-    };
+    let (set, mut held, ready, answers) =
+        match until_interrupted(signals, first).await.map_err(untouched)? {
+            Ok(found) => found,
+            Err(answer) => return Ok(answer),
+        };
     let told = told.about(&ready.task);
     match desk.write.dry_run {
         DryRun::None => {}
@@ -272,15 +472,20 @@ async fn awaited(
                 hidden = None;
                 (why, limit, then)
             }
-            Prospect::Refused(refusal) if refusal.may_pass && desk.write.dry_run == DryRun::None => {
-                if hidden.get_or_insert_with(Instant::now).elapsed() >= 2 * desk.process.pace.settle {
+            Prospect::Refused(refusal)
+                if refusal.may_pass && desk.write.dry_run == DryRun::None =>
+            {
+                if hidden.get_or_insert_with(Instant::now).elapsed() >= 2 * desk.process.pace.settle
+                {
                     return Ok(Prospect::Refused(refusal));
                 }
                 (refusal.summary, desk.process.pace.patience, false)
             }
             found => return Ok(found),
         };
-        let late = desk.deadline.is_some_and(|deadline| Instant::now() >= deadline);
+        let late = desk
+            .deadline
+            .is_some_and(|deadline| Instant::now() >= deadline);
         let spent = waits.under(limit, began.elapsed());
         let long = spent >= limit.min(desk.process.pace.reform);
         if then && long && !late {
@@ -289,7 +494,8 @@ async fn awaited(
             return Ok(Prospect::Wait { why, limit, then });
         }
         if told != why {
-            desk.printer.step(&Progress::new(&OperationEvent::Waits { why: &why }));
+            desk.printer
+                .step(&Progress::new(&OperationEvent::Waits { why: &why }));
             told = why;
         }
         tokio::time::sleep(desk.process.pace.check).await;

@@ -55,16 +55,30 @@ pub fn run(
         asker: Asker::new(process),
         flags: OwnFlags::new(&request.connection, request.password_from.as_ref(), false),
         write,
-        depth: Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock },
-        holder: Holder { who: process.who.clone(), session: process.session() },
+        depth: Depth {
+            exec: true,
+            pod_timeout: request.pod_timeout,
+            clock: process.clock,
+        },
+        holder: Holder {
+            who: process.who.clone(),
+            session: process.session(),
+        },
         deadline: (!write.timeout.is_zero()).then(|| Instant::now() + write.timeout),
         interrupts: &interrupts,
         process,
         printer,
     };
     let work = async {
-        let api = connect(&(&request.connection).into(), &desk.process.env, desk.process.home.as_deref()).await?;
-        let api = with_password(api, request.password_from.as_ref(), false).await?.showing_changes(write.show_requests);
+        let api = connect(
+            &(&request.connection).into(),
+            &desk.process.env,
+            desk.process.home.as_deref(),
+        )
+        .await?;
+        let api = with_password(api, request.password_from.as_ref(), false)
+            .await?
+            .showing_changes(write.show_requests);
         let target = changed_target(&api, named, write.yes, desk.process.terminal).await?;
         Box::pin(work(&mut desk, &api, &target)).await
     };
@@ -104,11 +118,19 @@ pub fn shown(answer: Result<OperationOutput, Failure>, printer: &mut Printer) ->
 }
 
 pub fn untouched(failure: Failure) -> Failure {
-    if failure.kind == Kind::Interrupted { failure.and("nothing was changed") } else { failure }
+    if failure.kind == Kind::Interrupted {
+        failure.and("nothing was changed")
+    } else {
+        failure
+    }
 }
 
 /// `Some`: it was not confirmed.
-pub async fn confirm(desk: &mut Desk<'_>, told: &OperationMessages<'_>, plan: &Plan) -> Result<Option<OperationOutput>, Failure> {
+pub async fn confirm(
+    desk: &mut Desk<'_>,
+    told: &OperationMessages<'_>,
+    plan: &Plan,
+) -> Result<Option<OperationOutput>, Failure> {
     let planned = told.plan(plan, None);
     desk.printer.brief(|out| planned.steps(out));
     if desk.write.yes {
@@ -120,12 +142,16 @@ pub async fn confirm(desk: &mut Desk<'_>, told: &OperationMessages<'_>, plan: &P
     let question = told.question();
     let asked = async {
         if plan.discards_data() {
-            desk.asker.confirm_loss(&question, &told.subject(), desk.printer).await
+            desk.asker
+                .confirm_loss(&question, &told.subject(), desk.printer)
+                .await
         } else {
             desk.asker.confirm(&question, desk.printer).await
         }
     };
-    let answer = until_interrupted(desk.process.signals, async { Ok(asked.await) }).await.map_err(untouched)?;
+    let answer = until_interrupted(desk.process.signals, async { Ok(asked.await) })
+        .await
+        .map_err(untouched)?;
     Ok((answer != prompt::Confirmation::Yes).then(|| told.declined()))
 }
 
@@ -153,16 +179,28 @@ pub async fn carry_out(
             printer.step(&Progress::new(event));
             waiting.back();
         };
-        match waiting.during(Box::pin(run.carry_out(held, &mut tell))).await {
+        match waiting
+            .during(Box::pin(run.carry_out(held, &mut tell)))
+            .await
+        {
             // The files were read, and decide how it continues: this plan is confirmed as well.
-            OperationEnd::Changed(plan) if held.operation().is_some_and(|operation| operation.goal.reads_first()) => {
+            OperationEnd::Changed(plan)
+                if held
+                    .operation()
+                    .is_some_and(|operation| operation.goal.reads_first()) =>
+            {
                 let told = &told.as_in(held);
                 if let Some(answer) = confirm(desk, told, &plan).await.transpose() {
                     held.drop_if_yielding().await;
                     if answer.is_err() || told.goal.yields() {
                         return answer;
                     }
-                    let begun = held.journal.current.iter().flat_map(|operation| &operation.begun).map(|step| step.id.clone());
+                    let begun = held
+                        .journal
+                        .current
+                        .iter()
+                        .flat_map(|operation| &operation.begun)
+                        .map(|step| step.id.clone());
                     return Ok(told.left_open(&begun.collect::<Vec<_>>()));
                 }
                 let holder = desk.holder.clone();
@@ -182,14 +220,29 @@ pub async fn carry_out(
     if matches!(end, OperationEnd::Refused(_)) {
         held.drop_if_yielding().await;
     }
-    let Some(operation) = held.operation() else { return Ok(OperationMessages::nothing_to_resume(told.target)) };
-    if let (OperationEnd::Done { seen, remarks }, Task::Switchover(switchover)) = (&mut end, &operation.task)
+    let Some(operation) = held.operation() else {
+        return Ok(OperationMessages::nothing_to_resume(told.target));
+    };
+    if let (OperationEnd::Done { seen, remarks }, Task::Switchover(switchover)) =
+        (&mut end, &operation.task)
         && switchover.has_diverged(seen)
         && !operation.aborting
     {
-        remarks.push(Box::pin(saved(desk.depth, api, seen, (switchover.from, switchover.to))).await);
+        remarks.push(
+            Box::pin(saved(
+                desk.depth,
+                api,
+                seen,
+                (switchover.from, switchover.to),
+            ))
+            .await,
+        );
     }
-    if let Some(answer) = told.as_in(held).ended_volumes(&end).filter(|_| !operation.aborting) {
+    if let Some(answer) = told
+        .as_in(held)
+        .ended_volumes(&end)
+        .filter(|_| !operation.aborting)
+    {
         return answer;
     }
     match end {
@@ -199,11 +252,22 @@ pub async fn carry_out(
 }
 
 /// Saves the transactions that only a former primary has, and returns the remark about it. The failover has succeeded either way.
-async fn saved(depth: Depth, api: &Api, seen: &mut Snapshot, servers: (Ordinal, Ordinal)) -> String {
+async fn saved(
+    depth: Depth,
+    api: &Api,
+    seen: &mut Snapshot,
+    servers: (Ordinal, Ordinal),
+) -> String {
     let pod = seen.pod_name(servers.0);
-    let file = format!("{pod}-errant-{}.sql", depth.clock.now().strftime("%Y%m%dT%H%M%SZ"));
+    let file = format!(
+        "{pod}-errant-{}.sql",
+        depth.clock.now().strftime("%Y%m%dT%H%M%SZ")
+    );
     match save_errant(api, seen, depth, servers, Path::new(&file)).await {
         Ok(saved) => saved.summary(),
-        Err(failure) => format!("Run `kubectl mariadb backup errant {pod} --to FILE` before the rebuild: {}.", failure.message),
+        Err(failure) => format!(
+            "Run `kubectl mariadb backup errant {pod} --to FILE` before the rebuild: {}.",
+            failure.message
+        ),
     }
 }

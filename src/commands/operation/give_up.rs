@@ -19,28 +19,59 @@ use crate::process::{Pace, Process, until_interrupted};
 
 use super::desk::{Desk, run, untouched};
 
-pub(super) fn give_up(request: &Request, args: &Going, process: &mut Process, printer: &mut Printer) -> Exit {
-    run(request, (args.target.as_ref(), args.write), process, printer, async |desk, api, target| unlock(desk, api, target).await)
+pub(super) fn give_up(
+    request: &Request,
+    args: &Going,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    run(
+        request,
+        (args.target.as_ref(), args.write),
+        process,
+        printer,
+        async |desk, api, target| unlock(desk, api, target).await,
+    )
 }
 
-async fn unlock(desk: &mut Desk<'_>, api: &Api, target: &Target) -> Result<OperationOutput, Failure> {
-    let Some(found) = StoredJournal::read(api, target).await?.filter(StoredJournal::locks) else {
+async fn unlock(
+    desk: &mut Desk<'_>,
+    api: &Api,
+    target: &Target,
+) -> Result<OperationOutput, Failure> {
+    let Some(found) = StoredJournal::read(api, target)
+        .await?
+        .filter(StoredJournal::locks)
+    else {
         return Ok(OperationMessages::nothing_to_resume(target));
     };
-    let operation = found.journal.as_ref().ok().and_then(|journal| journal.current.as_ref());
+    let operation = found
+        .journal
+        .as_ref()
+        .ok()
+        .and_then(|journal| journal.current.as_ref());
     let told = OperationMessages::of_given_up(target, operation, desk.flags.clone());
     if let Some(holder) = found.holder() {
         let pace = desk.process.pace;
-        desk.printer.brief(|out| told.watches(holder, pace.silence, out));
+        desk.printer
+            .brief(|out| told.watches(holder, pace.silence, out));
         let still = stands_still(api, target, &found, pace);
-        if !until_interrupted(desk.process.signals, still).await.map_err(untouched)? {
+        if !until_interrupted(desk.process.signals, still)
+            .await
+            .map_err(untouched)?
+        {
             return Ok(told.refused(&held_by(target, holder), true));
         }
     }
-    let bootstrap_node = operation.and_then(|operation| operation.memo.bootstrap_node).map(|node| node.ordinal);
-    let seen = until_interrupted(desk.process.signals, Box::pin(check(api, target, desk.depth, bootstrap_node)))
-        .await
-        .map_err(untouched)?;
+    let bootstrap_node = operation
+        .and_then(|operation| operation.memo.bootstrap_node)
+        .map(|node| node.ordinal);
+    let seen = until_interrupted(
+        desk.process.signals,
+        Box::pin(check(api, target, desk.depth, bootstrap_node)),
+    )
+    .await
+    .map_err(untouched)?;
     let left = by_hand(&seen, found.journal.as_ref().ok());
     if desk.write.dry_run != DryRun::None {
         return Ok(told.given_up(left, true));
@@ -51,21 +82,33 @@ async fn unlock(desk: &mut Desk<'_>, api: &Api, target: &Target) -> Result<Opera
         }
         let question = told.asks_to_give_up();
         let asked = desk.asker.confirm(&question, desk.printer);
-        let answer = until_interrupted(desk.process.signals, async { Ok(asked.await) }).await.map_err(untouched)?;
+        let answer = until_interrupted(desk.process.signals, async { Ok(asked.await) })
+            .await
+            .map_err(untouched)?;
         if answer != prompt::Confirmation::Yes {
             return Ok(told.declined());
         }
     }
-    found.give_up(api, target, &desk.holder.who, desk.process.clock.now()).await?;
+    found
+        .give_up(api, target, &desk.holder.who, desk.process.clock.now())
+        .await?;
     Ok(told.given_up(left, false))
 }
 
 /// Whether the operation does not change for as long as a heartbeat may stop (safety E1).
-async fn stands_still(api: &Api, target: &Target, found: &StoredJournal, pace: Pace) -> Result<bool, Failure> {
+async fn stands_still(
+    api: &Api,
+    target: &Target,
+    found: &StoredJournal,
+    pace: Pace,
+) -> Result<bool, Failure> {
     let began = Instant::now();
     while began.elapsed() < pace.silence {
         tokio::time::sleep(pace.silence / 20).await;
-        if !StoredJournal::read(api, target).await?.is_some_and(|now| now.is_as(found)) {
+        if !StoredJournal::read(api, target)
+            .await?
+            .is_some_and(|now| now.is_as(found))
+        {
             return Ok(false);
         }
     }

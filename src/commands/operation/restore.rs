@@ -10,7 +10,9 @@ use crate::cli::backup::Beside;
 use crate::cli::operation::Restore;
 use crate::cli::operation::RestoreMethod;
 use crate::cli::write::DryRun;
-use crate::commands::backup::{Extraction, Near, Site, failed, fetch, file_of, free, last, whole as whole_file};
+use crate::commands::backup::{
+    Extraction, Near, Site, failed, fetch, file_of, free, last, whole as whole_file,
+};
 use crate::decide::logs::window;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::replace::ReplaceRequest;
@@ -27,11 +29,22 @@ use crate::process::{Process, run_async};
 use super::begin::whole;
 
 /// `restore`.
-pub fn restore(request: &Request, args: &Restore, process: &mut Process, printer: &mut Printer) -> Exit {
+pub fn restore(
+    request: &Request,
+    args: &Restore,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
     if args.method == RestoreMethod::Physical {
         return match run_async(false, physical(request, args, process, printer)) {
             // A copy from a bucket is deleted after the operation.
-            Ok((asked, _near)) => whole(&Intent::Replace(Box::new(asked)), request, &args.whole, process, printer),
+            Ok((asked, _near)) => whole(
+                &Intent::Replace(Box::new(asked)),
+                request,
+                &args.whole,
+                process,
+                printer,
+            ),
             Err(failure) => printer.fail(&failure),
         };
     }
@@ -39,7 +52,13 @@ pub fn restore(request: &Request, args: &Restore, process: &mut Process, printer
         Ok(found) => found,
         Err(failure) => return printer.fail(&failure),
     };
-    let exit = whole(&Intent::Restore(Box::new(replacement)), request, &args.whole, process, printer);
+    let exit = whole(
+        &Intent::Restore(Box::new(replacement)),
+        request,
+        &args.whole,
+        process,
+        printer,
+    );
     // `operation resume` would need it.
     if let Some(dump) = made.filter(|_| exit == Exit::Ok) {
         remove(&dump);
@@ -54,26 +73,42 @@ async fn physical(
     printer: &mut Printer,
 ) -> Result<(ReplaceRequest, Option<Near>), Failure> {
     if args.save_to.is_some() {
-        return Err(Failure::new(Kind::Usage, "--method physical keeps the old data on PVCs").hint("leave out --save-to"));
+        return Err(
+            Failure::new(Kind::Usage, "--method physical keeps the old data on PVCs")
+                .hint("leave out --save-to"),
+        );
     }
     let site = Site::find(request, args.whole.target.as_ref(), None, process).await?;
     let backup = site.described(&args.from).await?.without_databases();
     if backup.method == Method::Logical {
-        return Err(Failure::new(Kind::Usage, format!("{} is a dump in SQL", args.from)).hint("leave out --method physical"));
+        return Err(
+            Failure::new(Kind::Usage, format!("{} is a dump in SQL", args.from))
+                .hint("leave out --method physical"),
+        );
     }
     if let Some(until) = args.to_time {
         window(&site.with_logs(request.pod_timeout).await?, &backup, until)?;
     }
-    let near = if args.whole.write.dry_run == DryRun::None { Some(Near::get(&args.from, process, printer).await?) } else { None };
+    let near = if args.whole.write.dry_run == DryRun::None {
+        Some(Near::get(&args.from, process, printer).await?)
+    } else {
+        None
+    };
     let place = match near.as_ref().map_or(&args.from, |near| &near.place) {
         Place::Local(file) => absolute(file)?,
         place => place.to_string(),
     };
-    let state_uuid =
-        process.session().parse().map_err(|problem| Failure::new(Kind::Other, format!("no state UUID: {problem}")))?;
+    let state_uuid = process
+        .session()
+        .parse()
+        .map_err(|problem| Failure::new(Kind::Other, format!("no state UUID: {problem}")))?;
     Ok((
         ReplaceRequest {
-            point: RestorePoint { place, backup, until: args.to_time },
+            point: RestorePoint {
+                place,
+                backup,
+                until: args.to_time,
+            },
             from: args.from.to_string(),
             members: args.replicas,
             state_uuid,
@@ -84,8 +119,14 @@ async fn physical(
 
 /// Another command may resume the operation in another folder.
 fn absolute(path: &Path) -> Result<String, Failure> {
-    let path = std::path::absolute(path).map_err(|problem| Failure::new(Kind::Other, problem.to_string()))?;
-    path.to_str().map(str::to_owned).ok_or_else(|| Failure::new(Kind::Usage, format!("{} is not valid UTF-8", path.display())))
+    let path = std::path::absolute(path)
+        .map_err(|problem| Failure::new(Kind::Other, problem.to_string()))?;
+    path.to_str().map(str::to_owned).ok_or_else(|| {
+        Failure::new(
+            Kind::Usage,
+            format!("{} is not valid UTF-8", path.display()),
+        )
+    })
 }
 
 /// The backup as a local dump, and the file for what it replaces. Also returns the dump if it was made for this.
@@ -96,7 +137,10 @@ fn replacement(
     printer: &mut Printer,
 ) -> Result<(Replacement, Option<PathBuf>), Failure> {
     if args.replicas.is_some() {
-        return Err(Failure::new(Kind::Usage, "--replicas requires --method physical"));
+        return Err(Failure::new(
+            Kind::Usage,
+            "--replicas requires --method physical",
+        ));
     }
     let at = process.clock.now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let base = match &args.from {
@@ -112,14 +156,18 @@ fn replacement(
     };
     let save_to = args.save_to.clone().unwrap_or_else(|| beside("before"));
     free(&save_to)?;
-    let useless =
-        |failure: Failure| Failure::new(Kind::Refused, failure.message).hint("choose another backup; nothing was changed");
+    let useless = |failure: Failure| {
+        Failure::new(Kind::Refused, failure.message)
+            .hint("choose another backup; nothing was changed")
+    };
     let local = match &args.from {
         Place::Local(file) => Some(whole_file(file).map_err(useless)?),
         Place::Claim(_) | Place::Bucket { .. } | Place::Snapshot(_) => None,
     };
     let (file, backup, made) = match local {
-        Some(backup) if backup.is_loadable() && args.to_time.is_none() => (base.clone(), backup, None),
+        Some(backup) if backup.is_loadable() && args.to_time.is_none() => {
+            (base.clone(), backup, None)
+        }
         _ => {
             // Where there is room for what is replaced.
             let dump = save_to.with_file_name(beside("dump").file_name().unwrap_or_default());
@@ -127,27 +175,51 @@ fn replacement(
             (dump.clone(), backup, Some(dump))
         }
     };
-    Ok((Replacement { backup, save_to: absolute(&save_to)?, file: absolute(&file)? }, made))
+    Ok((
+        Replacement {
+            backup,
+            save_to: absolute(&save_to)?,
+            file: absolute(&file)?,
+        },
+        made,
+    ))
 }
 
 /// Makes the dump that is loaded. The cluster is not changed yet.
-fn dumped(request: &Request, args: &Restore, to: &Path, process: &Process, printer: &mut Printer) -> Result<Backup, Failure> {
+fn dumped(
+    request: &Request,
+    args: &Restore,
+    to: &Path,
+    process: &Process,
+    printer: &mut Printer,
+) -> Result<Backup, Failure> {
     if args.whole.write.dry_run != DryRun::None {
-        let failure = Failure::new(Kind::Usage, "a dry run would have to make a dump from this backup first".to_owned());
+        let failure = Failure::new(
+            Kind::Usage,
+            "a dry run would have to make a dump from this backup first".to_owned(),
+        );
         return Err(failure.hint("make it with `backup extract`, and restore that file"));
     }
     free(to)?;
     run_async(false, async {
         let site = Site::find(request, args.whole.target.as_ref(), None, process).await?;
-        let depth = Depth { exec: true, pod_timeout: request.pod_timeout, clock: process.clock };
+        let depth = Depth {
+            exec: true,
+            pod_timeout: request.pod_timeout,
+            clock: process.clock,
+        };
         let seen = observe::cluster(&site.api, &site.target, depth).await?;
         if let Err(refusal) = obstacle(&seen) {
             let why = format!("{}: {}", refusal.summary, refusal.because.join("; "));
-            return Err(Failure::new(Kind::Refused, why)
-                .hint("nothing was changed; `--method physical` also works while servers are down"));
+            return Err(Failure::new(Kind::Refused, why).hint(
+                "nothing was changed; `--method physical` also works while servers are down",
+            ));
         }
         let timeout = args.whole.write.timeout;
-        let beside = Beside { timeout, ..Beside::default() };
+        let beside = Beside {
+            timeout,
+            ..Beside::default()
+        };
         if let (Place::Claim(on), None) = (&args.from, args.to_time)
             && let Some(backup) = fetched(&site, on, to, &beside, printer).await?
         {
@@ -155,14 +227,24 @@ fn dumped(request: &Request, args: &Restore, to: &Path, process: &Process, print
         }
         if let (Place::Bucket { bucket, key }, None) = (&args.from, args.to_time) {
             let objects = ObjectStore::new(bucket, &process.env)?;
-            if objects.backup(key).await.map_err(|why| failed(&why))?.is_loadable() {
+            if objects
+                .backup(key)
+                .await
+                .map_err(|why| failed(&why))?
+                .is_loadable()
+            {
                 return fetch(&objects, &args.from, key, Some(to), process, printer).await;
             }
         }
         let near = Near::get(&args.from, process, printer).await?;
-        Extraction { near: &near, to, to_time: args.to_time, databases: &[] }
-            .run(&site, &beside, request.pod_timeout, printer)
-            .await
+        Extraction {
+            near: &near,
+            to,
+            to_time: args.to_time,
+            databases: &[],
+        }
+        .run(&site, &beside, request.pod_timeout, printer)
+        .await
     })
 }
 
@@ -184,7 +266,11 @@ async fn fetched(
         }
         printer.progress(&format!("copying {on} to {}", to.display()));
         store
-            .fetch(file, to, printer.transfer(ExpectedSize::About(backup.dump.size_bytes)))
+            .fetch(
+                file,
+                to,
+                printer.transfer(ExpectedSize::About(backup.dump.size_bytes)),
+            )
             .await
             .map(Some)
             .map_err(|why| failed(&why))

@@ -15,7 +15,13 @@ use crate::output::sql::side::{ServerAnswers, SqlComparison};
 use crate::process::{Interrupts, Process, run_async};
 
 /// Runs the input on all servers, and shows the results side by side.
-pub fn statements(request: &Request, args: &cli::Sql, input: &Input, process: &Process, printer: &mut Printer) -> Exit {
+pub fn statements(
+    request: &Request,
+    args: &cli::Sql,
+    input: &Input,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
     let work = async {
         let mut interrupts = Interrupts::new(process.signals);
         let place = find(request, args, process, &mut interrupts).await?;
@@ -26,7 +32,11 @@ pub fn statements(request: &Request, args: &cli::Sql, input: &Input, process: &P
             async move {
                 match member.server.known() {
                     Ok(_) => one(request, args, input, place, pod, interrupts).await,
-                    Err(why) => ServerAnswers { failure: Some(unasked(&pod, why, &args.on)), pod, answers: Vec::new() },
+                    Err(why) => ServerAnswers {
+                        failure: Some(unasked(&pod, why, &args.on)),
+                        pod,
+                        answers: Vec::new(),
+                    },
                 }
             }
         });
@@ -50,13 +60,25 @@ async fn one(
     mut interrupts: Interrupts,
 ) -> ServerAnswers {
     let mut out = Out::held();
-    let server = SqlServer { pod: place.pod(pod.clone()), role: ChosenRole::Named, effect: SqlEffect::Reads };
+    let server = SqlServer {
+        pod: place.pod(pod.clone()),
+        role: ChosenRole::Named,
+        effect: SqlEffect::Reads,
+    };
     let asking = async {
         let mut running = Running::open(place, server, args, request.pod_timeout).await?;
         let statements = input.statements(running.standing.quoting, args.write)?;
         running.all(&statements, &mut interrupts, &mut out).await
     };
     let failure = asking.await.err();
-    let answers = if let Writer::Held(held) = out.writer { held.answers } else { Vec::new() };
-    ServerAnswers { pod, answers, failure }
+    let answers = if let Writer::Held(held) = out.writer {
+        held.answers
+    } else {
+        Vec::new()
+    };
+    ServerAnswers {
+        pod,
+        answers,
+        failure,
+    }
 }

@@ -20,22 +20,33 @@ impl Input {
         if !args.execute.is_empty() {
             return Ok(Some(Self(args.execute.clone())));
         }
-        if args.file.is_none() && args.stdin.is_none() && process.terminal.stdin_is && process.terminal.stdout_is {
+        if args.file.is_none()
+            && args.stdin.is_none()
+            && process.terminal.stdin_is
+            && process.terminal.stdout_is
+        {
             return Ok(None);
         }
         let text = match args.file.as_deref().filter(|file| file.as_os_str() != "-") {
             Some(file) => {
                 let told = |problem: &dyn std::fmt::Display| {
-                    Failure::new(Kind::Usage, format!("{} cannot be read: {problem}", file.display()))
+                    Failure::new(
+                        Kind::Usage,
+                        format!("{} cannot be read: {problem}", file.display()),
+                    )
                 };
                 let bytes = std::fs::read(file).map_err(|problem| told(&problem))?;
                 String::from_utf8(bytes).map_err(|_| told(&"it is not UTF-8 text"))?
             }
             None => {
                 let mut bytes = Vec::new();
-                let told =
-                    |problem: &dyn std::fmt::Display| Failure::new(Kind::Usage, format!("stdin cannot be read: {problem}"));
-                process.stdin.read_to_end(&mut bytes).map_err(|problem| told(&problem))?;
+                let told = |problem: &dyn std::fmt::Display| {
+                    Failure::new(Kind::Usage, format!("stdin cannot be read: {problem}"))
+                };
+                process
+                    .stdin
+                    .read_to_end(&mut bytes)
+                    .map_err(|problem| told(&problem))?;
                 String::from_utf8(bytes).map_err(|_| told(&"it is not UTF-8 text"))?
             }
         };
@@ -49,7 +60,11 @@ impl Input {
     /// A refusal, or a mistake.
     pub fn check(&self, write: bool) -> Result<(), Failure> {
         let usual = self.statements(Quoting::default(), write);
-        if usual.is_ok() || Quoting::ALL.into_iter().any(|quoting| self.statements(quoting, write).is_ok()) {
+        if usual.is_ok()
+            || Quoting::ALL
+                .into_iter()
+                .any(|quoting| self.statements(quoting, write).is_ok())
+        {
             return Ok(());
         }
         usual.map(drop)
@@ -59,7 +74,10 @@ impl Input {
     pub fn effect(&self, write: bool) -> SqlEffect {
         let local = |quoting| {
             let statements = self.statements(quoting, write);
-            statements.is_ok_and(|all| all.iter().all(|statement| only_configures(&statement.text, quoting)))
+            statements.is_ok_and(|all| {
+                all.iter()
+                    .all(|statement| only_configures(&statement.text, quoting))
+            })
         };
         match write {
             false => SqlEffect::Reads,

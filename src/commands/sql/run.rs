@@ -25,7 +25,13 @@ const PIECE: usize = 32 << 10;
 const KILL: Duration = Duration::from_secs(10);
 
 /// Runs all statements of the input; stops at the first that fails.
-pub fn statements(request: &Request, args: &cli::Sql, input: &Input, process: &Process, printer: &mut Printer) -> Exit {
+pub fn statements(
+    request: &Request,
+    args: &cli::Sql,
+    input: &Input,
+    process: &Process,
+    printer: &mut Printer,
+) -> Exit {
     let printing = &mut *printer;
     let work = async {
         let mut interrupts = Interrupts::new(process.signals);
@@ -41,7 +47,9 @@ pub fn statements(request: &Request, args: &cli::Sql, input: &Input, process: &P
         let written = out.put();
         Ok(match (failure, written) {
             (Some(failure), _) => printing.tell(failure),
-            (None, Err(problem)) if problem.kind() != io::ErrorKind::BrokenPipe => printing.tell(&unwritable(&problem)),
+            (None, Err(problem)) if problem.kind() != io::ErrorKind::BrokenPipe => {
+                printing.tell(&unwritable(&problem))
+            }
             (None, _) => Exit::Ok,
         })
     };
@@ -58,7 +66,11 @@ pub async fn find(
     process: &Process,
     interrupts: &mut Interrupts,
 ) -> Result<SqlContext, Failure> {
-    let finding = during(process.terminal, "reading the cluster", SqlContext::find(request, args, process));
+    let finding = during(
+        process.terminal,
+        "reading the cluster",
+        SqlContext::find(request, args, process),
+    );
     tokio::select! {
         biased;
         found = finding => found,
@@ -68,7 +80,10 @@ pub async fn find(
 
 /// Prints which server was chosen, if it could have been another one.
 pub fn note(server: &SqlServer, printer: &mut Printer) {
-    if matches!(server.role, ChosenRole::Synced | ChosenRole::Replica | ChosenRole::Primary) {
+    if matches!(
+        server.role,
+        ChosenRole::Synced | ChosenRole::Replica | ChosenRole::Primary
+    ) {
         printer.remark(&format!("on {}, {}", server.pod.name, server.role));
     }
 }
@@ -92,16 +107,26 @@ pub struct Out<'p> {
 impl<'p> Out<'p> {
     /// Written as they come.
     pub fn to(printer: &'p mut Printer, pod: &str) -> Self {
-        Self { writer: printer.sql_writer(pod), page: Page::default(), printer: Some(printer) }
+        Self {
+            writer: printer.sql_writer(pod),
+            page: Page::default(),
+            printer: Some(printer),
+        }
     }
 
     /// Kept, to be compared.
     pub fn held() -> Self {
-        Self { writer: Writer::Held(BufferedResults::default()), page: Page::default(), printer: None }
+        Self {
+            writer: Writer::Held(BufferedResults::default()),
+            page: Page::default(),
+            printer: None,
+        }
     }
 
     fn put(&mut self) -> io::Result<()> {
-        self.printer.as_mut().map_or(Ok(()), |printer| printer.put(&mut self.page))
+        self.printer
+            .as_mut()
+            .map_or(Ok(()), |printer| printer.put(&mut self.page))
     }
 
     fn take(&mut self, told: StatementOutput) -> Option<Done> {
@@ -119,7 +144,11 @@ impl<'p> Out<'p> {
     }
 
     fn too_much(&self) -> Option<String> {
-        if let Writer::Held(held) = &self.writer { held.too_much() } else { None }
+        if let Writer::Held(held) = &self.writer {
+            held.too_much()
+        } else {
+            None
+        }
     }
 }
 
@@ -135,13 +164,27 @@ impl<'a> Running<'a> {
     ///
     /// # Errors
     /// The server cannot be queried, or is not writable any more.
-    pub async fn open(place: &'a SqlContext, server: SqlServer, args: &cli::Sql, limit: Duration) -> Result<Self, Failure> {
+    pub async fn open(
+        place: &'a SqlContext,
+        server: SqlServer,
+        args: &cli::Sql,
+        limit: Duration,
+    ) -> Result<Self, Failure> {
         let opened = Session::open(&place.api, &server.pod, &place.login, !args.write, limit).await;
-        let (session, standing) = opened.map_err(|why| unasked(&server.pod.name, &why, &args.on))?;
+        let (session, standing) =
+            opened.map_err(|why| unasked(&server.pod.name, &why, &args.on))?;
         if server.effect == SqlEffect::Data && standing.read_only {
-            return Err(Failure::new(Kind::Refused, format!("{} became read-only after it was checked", server.pod.name)));
+            return Err(Failure::new(
+                Kind::Refused,
+                format!("{} became read-only after it was checked", server.pod.name),
+            ));
         }
-        Ok(Self { place, server, session, standing })
+        Ok(Self {
+            place,
+            server,
+            session,
+            standing,
+        })
     }
 
     /// Runs statements up to the first that fails. `Ok(false)`: stdout was closed.
@@ -157,10 +200,18 @@ impl<'a> Running<'a> {
         for statement in statements {
             match self.one(statement, interrupts, out).await? {
                 StatementEnd::Done(Done { error: None, .. }) => {}
-                StatementEnd::Done(Done { error: Some(error), .. }) => {
-                    let place =
-                        if statements.len() > 1 { format!(" (statement in line {})", statement.line) } else { String::new() };
-                    return Err(Failure::new(Kind::Other, format!("{} reports {error}{place}", self.server.pod.name)));
+                StatementEnd::Done(Done {
+                    error: Some(error), ..
+                }) => {
+                    let place = if statements.len() > 1 {
+                        format!(" (statement in line {})", statement.line)
+                    } else {
+                        String::new()
+                    };
+                    return Err(Failure::new(
+                        Kind::Other,
+                        format!("{} reports {error}{place}", self.server.pod.name),
+                    ));
                 }
                 StatementEnd::NoReader => return Ok(false),
             }
@@ -204,8 +255,11 @@ impl<'a> Running<'a> {
             }
             if let Some(problem) = out.too_much() {
                 let _ = self.kill().await;
-                return Err(Failure::new(Kind::Other, format!("{problem}: that is too much to compare"))
-                    .hint("use LIMIT, or query one server with --on POD"));
+                return Err(Failure::new(
+                    Kind::Other,
+                    format!("{problem}: that is too much to compare"),
+                )
+                .hint("use LIMIT, or query one server with --on POD"));
             }
         }
     }
@@ -276,23 +330,37 @@ impl<'a> Running<'a> {
 
     fn lost(&self, why: &Why) -> Failure {
         let (pod, id) = (&self.server.pod.name, self.standing.connection);
-        let message = format!("the connection to {pod} was lost, the statement may or may not have run to its end: {why}");
-        Failure::new(Kind::Other, message)
-            .hint(format!("check its effect before you run it again; it was connection {id} of {pod}"))
+        let message = format!(
+            "the connection to {pod} was lost, the statement may or may not have run to its end: {why}"
+        );
+        Failure::new(Kind::Other, message).hint(format!(
+            "check its effect before you run it again; it was connection {id} of {pod}"
+        ))
     }
 }
 
 /// Why a server could not be connected to.
 pub fn unasked(pod: &str, why: &Why, on: &On) -> Failure {
-    let kind = if matches!(why, Why::Forbidden(_)) { Kind::Forbidden } else { Kind::Unobserved };
+    let kind = if matches!(why, Why::Forbidden(_)) {
+        Kind::Forbidden
+    } else {
+        Kind::Unobserved
+    };
     let failure = Failure::new(kind, format!("{pod} cannot be queried: {why}"));
     match (why, on) {
-        (Why::Forbidden(permission), _) => failure.hint(format!("you need the permission to {permission}")),
-        (Why::TimedOut(_), _) => failure.hint("set a longer --pod-timeout, or see `kubectl mariadb status`"),
+        (Why::Forbidden(permission), _) => {
+            failure.hint(format!("you need the permission to {permission}"))
+        }
+        (Why::TimedOut(_), _) => {
+            failure.hint("set a longer --pod-timeout, or see `kubectl mariadb status`")
+        }
         _ => failure.hint("see `kubectl mariadb status`"),
     }
 }
 
 fn unwritable(problem: &io::Error) -> Failure {
-    Failure::new(Kind::Other, format!("the output cannot be written: {problem}"))
+    Failure::new(
+        Kind::Other,
+        format!("the output cannot be written: {problem}"),
+    )
 }

@@ -24,10 +24,12 @@ A statement ends with ; or \\g, or with \\G for one line per column. It may have
 /// A mistake.
 pub fn may_open(request: &Request, args: &cli::Sql) -> Result<(), Failure> {
     if args.on == On::All {
-        return Err(Failure::new(Kind::Usage, "--on all has no prompt").hint("give the statements with -e, -f or stdin"));
+        return Err(Failure::new(Kind::Usage, "--on all has no prompt")
+            .hint("give the statements with -e, -f or stdin"));
     }
     if !matches!(request.output.format, Format::Table | Format::Wide) {
-        return Err(Failure::new(Kind::Usage, "the prompt prints only tables").hint("give the statements with -e, -f or stdin"));
+        return Err(Failure::new(Kind::Usage, "the prompt prints only tables")
+            .hint("give the statements with -e, -f or stdin"));
     }
     Ok(())
 }
@@ -38,8 +40,12 @@ pub fn open(request: &Request, args: &cli::Sql, process: &Process, printer: &mut
     let work = async {
         let mut interrupts = Interrupts::new(process.signals);
         let place = find(request, args, process, &mut interrupts).await?;
-        let editor = Editor::open()
-            .map_err(|problem| Failure::new(Kind::Other, format!("this terminal cannot be used for a prompt: {problem}")))?;
+        let editor = Editor::open().map_err(|problem| {
+            Failure::new(
+                Kind::Other,
+                format!("this terminal cannot be used for a prompt: {problem}"),
+            )
+        })?;
         let mut shell = SqlShell::start(&place, request, args, editor, printing).await?;
         shell.stay(&mut interrupts, printing).await;
         Ok(())
@@ -87,14 +93,34 @@ impl<'a> SqlShell<'a> {
         let running = Running::open(place, server, args, request.pod_timeout).await?;
         let mode = match effect {
             SqlEffect::Reads => "read-only: --write allows changes",
-            SqlEffect::Server => "--write: statements may change settings and replication of this server, but no data",
+            SqlEffect::Server => {
+                "--write: statements may change settings and replication of this server, but no data"
+            }
             SqlEffect::Data => "--write: statements may change data",
         };
-        let version = running.standing.version.split('-').next().unwrap_or_default();
-        printer.remark(&format!("MariaDB {version}, {mode}; \\h for help, \\q to quit"));
+        let version = running
+            .standing
+            .version
+            .split('-')
+            .next()
+            .unwrap_or_default();
+        printer.remark(&format!(
+            "MariaDB {version}, {mode}; \\h for help, \\q to quit"
+        ));
         let database = running.standing.database.clone();
         let typed = String::new();
-        Ok(Self { place, request, args, editor, running: Some(running), pod, effect, database, typed, delimiter: ";".to_owned() })
+        Ok(Self {
+            place,
+            request,
+            args,
+            editor,
+            running: Some(running),
+            pod,
+            effect,
+            database,
+            typed,
+            delimiter: ";".to_owned(),
+        })
     }
 
     async fn stay(&mut self, interrupts: &mut Interrupts, printer: &mut Printer) {
@@ -125,7 +151,9 @@ impl<'a> SqlShell<'a> {
     /// Waits for a line, and notices meanwhile when the connection is lost.
     async fn line(&mut self, printer: &mut Printer) -> Typed {
         loop {
-            let Some(running) = &mut self.running else { return self.editor.typed().await };
+            let Some(running) = &mut self.running else {
+                return self.editor.typed().await;
+            };
             tokio::select! {
                 biased;
                 typed = self.editor.typed() => return typed,
@@ -139,12 +167,23 @@ impl<'a> SqlShell<'a> {
     }
 
     fn prompt(&self) -> String {
-        let place = self.database.as_ref().map_or_else(|| self.pod.clone(), |database| format!("{}/{database}", self.pod));
-        if self.typed.is_empty() { format!("{place}> ") } else { format!("{:>1$} ", "->", place.len() + 1) }
+        let place = self.database.as_ref().map_or_else(
+            || self.pod.clone(),
+            |database| format!("{}/{database}", self.pod),
+        );
+        if self.typed.is_empty() {
+            format!("{place}> ")
+        } else {
+            format!("{:>1$} ", "->", place.len() + 1)
+        }
     }
 
     async fn run_what_is_whole(&mut self, interrupts: &mut Interrupts, printer: &mut Printer) {
-        let quoting = self.running.as_ref().map(|running| running.standing.quoting).unwrap_or_default();
+        let quoting = self
+            .running
+            .as_ref()
+            .map(|running| running.standing.quoting)
+            .unwrap_or_default();
         let split = match split(&self.typed, quoting, &self.delimiter) {
             Ok(split) => split,
             Err(problem) => {
@@ -154,7 +193,11 @@ impl<'a> SqlShell<'a> {
             }
         };
         self.delimiter = split.delimiter;
-        self.typed = if split.rest.trim().is_empty() { String::new() } else { split.rest };
+        self.typed = if split.rest.trim().is_empty() {
+            String::new()
+        } else {
+            split.rest
+        };
         for statement in &split.statements {
             self.editor.remember(&statement.text);
             if let Err(failure) = self.run(statement, interrupts, printer).await {
@@ -164,7 +207,12 @@ impl<'a> SqlShell<'a> {
         }
     }
 
-    async fn run(&mut self, statement: &Statement, interrupts: &mut Interrupts, printer: &mut Printer) -> Result<(), Failure> {
+    async fn run(
+        &mut self,
+        statement: &Statement,
+        interrupts: &mut Interrupts,
+        printer: &mut Printer,
+    ) -> Result<(), Failure> {
         let mut running = match self.running.take() {
             Some(running) => running,
             None => self.connect_again().await?,
@@ -187,7 +235,12 @@ impl<'a> SqlShell<'a> {
                 self.database.clone_from(&done.now.database);
                 self.running = Some(running);
                 match done.error {
-                    Some(error) => return Err(Failure::new(Kind::Other, format!("{} reports {error}", self.pod))),
+                    Some(error) => {
+                        return Err(Failure::new(
+                            Kind::Other,
+                            format!("{} reports {error}", self.pod),
+                        ));
+                    }
                     None => printer.remark(&format!("{:.3} s", began.elapsed().as_secs_f64())),
                 }
             }
@@ -202,7 +255,11 @@ impl<'a> SqlShell<'a> {
     }
 
     async fn connect_again(&self) -> Result<Running<'a>, Failure> {
-        let server = SqlServer { pod: self.place.pod(self.pod.clone()), role: ChosenRole::Named, effect: self.effect };
+        let server = SqlServer {
+            pod: self.place.pod(self.pod.clone()),
+            role: ChosenRole::Named,
+            effect: self.effect,
+        };
         Running::open(self.place, server, self.args, self.request.pod_timeout).await
     }
 }

@@ -31,17 +31,26 @@ pub(super) fn decide(case: &Case, decision: &mut StopDecision) {
             return;
         }
         _ => {
-            decision.whole.push(StopReason::against("members report different primary components: check `status` first"));
+            decision.whole.push(StopReason::against(
+                "members report different primary components: check `status` first",
+            ));
             return;
         }
     };
     decision.whole.extend(at_rest(case, component));
     decision.whole.extend(unseen(case));
-    let inside: BTreeSet<Ordinal> = case.running.iter().copied().filter(|ordinal| is_inside(component, *ordinal)).collect();
+    let inside: BTreeSet<Ordinal> = case
+        .running
+        .iter()
+        .copied()
+        .filter(|ordinal| is_inside(component, *ordinal))
+        .collect();
     if inside.len() > 1 {
         let names: Vec<String> = inside.iter().map(|ordinal| case.name(*ordinal)).collect();
-        let text =
-            format!("{} would stop at the same time: never stop two members at once, whatever the quorum", names.join(" and "));
+        let text = format!(
+            "{} would stop at the same time: never stop two members at once, whatever the quorum",
+            names.join(" and ")
+        );
         decision.whole.push(StopReason::against(text));
     }
     decision.whole.extend(quorum(case, component, &inside));
@@ -50,41 +59,66 @@ pub(super) fn decide(case: &Case, decision: &mut StopDecision) {
         let reasons = decision.pods.entry(*ordinal).or_default();
         reasons.extend(transfer(case, *ordinal));
     }
-    for ordinal in case.running.iter().filter(|ordinal| !inside.contains(ordinal)) {
+    for ordinal in case
+        .running
+        .iter()
+        .filter(|ordinal| !inside.contains(ordinal))
+    {
         let reasons = decision.pods.entry(*ordinal).or_default();
         reasons.extend(transfer(case, *ordinal));
-        if standing(case.seen, *ordinal) == Standing::Up || standing(case.seen, *ordinal) == Standing::Quiet {
-            reasons.push(StopReason::note("it is not in the primary component: the others already run without it"));
+        if standing(case.seen, *ordinal) == Standing::Up
+            || standing(case.seen, *ordinal) == Standing::Quiet
+        {
+            reasons.push(StopReason::note(
+                "it is not in the primary component: the others already run without it",
+            ));
         }
     }
 }
 
 fn no_primary(case: &Case) -> StopReason {
-    let blind = case.seen.members.keys().any(|ordinal| matches!(standing(case.seen, *ordinal), Standing::Unseen(_)));
+    let blind = case
+        .seen
+        .members
+        .keys()
+        .any(|ordinal| matches!(standing(case.seen, *ordinal), Standing::Unseen(_)));
     if blind {
-        StopReason::unknown("no member that responds is in a primary component, and not all could be queried")
+        StopReason::unknown(
+            "no member that responds is in a primary component, and not all could be queried",
+        )
     } else {
-        StopReason::against("there is no primary component: keep every copy until there is one again")
+        StopReason::against(
+            "there is no primary component: keep every copy until there is one again",
+        )
     }
 }
 
 fn is_inside(component: &Component, ordinal: Ordinal) -> bool {
     component.ordinals.contains(&ordinal)
-        || component.others.iter().any(|other| other.who == OtherMemberKind::Unresponsive(ordinal))
+        || component
+            .others
+            .iter()
+            .any(|other| other.who == OtherMemberKind::Unresponsive(ordinal))
 }
 
 /// The group is at rest and its history is known.
 fn at_rest(case: &Case, component: &Component) -> Vec<StopReason> {
     let mut reasons = Vec::new();
     if component.state_uuid.is_nil() {
-        reasons.push(StopReason::against("the cluster has a zero UUID: the data of its members was never compared"));
+        reasons.push(StopReason::against(
+            "the cluster has a zero UUID: the data of its members was never compared",
+        ));
     }
     for ordinal in &component.ordinals {
-        let Some(status) = status(case.seen, *ordinal) else { continue };
+        let Some(status) = status(case.seen, *ordinal) else {
+            continue;
+        };
         let state = status.evs_state.as_deref().unwrap_or("unknown");
         if state != "OPERATIONAL" {
             let name = case.name(*ordinal);
-            reasons.push(StopReason::against(format!("membership is being negotiated (wsrep_evs_state {state} on {name})")));
+            reasons.push(StopReason::against(format!(
+                "membership is being negotiated (wsrep_evs_state {state} on {name})"
+            )));
         }
     }
     reasons
@@ -95,8 +129,12 @@ fn unseen(case: &Case) -> Vec<StopReason> {
     let tell = |ordinal: &Ordinal| {
         let name = case.name(*ordinal);
         match standing(case.seen, *ordinal) {
-            Standing::Unseen(why) => Some(StopReason::unknown(format!("{name} could not be queried: {why}"))),
-            Standing::Hung => Some(StopReason::against(format!("the server of {name} hangs: the cluster is about to lose it"))),
+            Standing::Unseen(why) => Some(StopReason::unknown(format!(
+                "{name} could not be queried: {why}"
+            ))),
+            Standing::Hung => Some(StopReason::against(format!(
+                "the server of {name} hangs: the cluster is about to lose it"
+            ))),
             _ => None,
         }
     };
@@ -109,19 +147,29 @@ fn quorum(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Opt
         return None;
     }
     let Some(quorum) = component.quorum(case.seen) else {
-        return Some(StopReason::unknown("no member reports the weight of the component (wsrep_cluster_weight)"));
+        return Some(StopReason::unknown(
+            "no member reports the weight of the component (wsrep_cluster_weight)",
+        ));
     };
     let (total, mut lost) = (quorum.total(), inside.clone());
     let survives = match case.stop.leave {
         Leave::EitherWay | Leave::ToReturn => quorum.survives_loss(lost.iter().copied()),
-        Leave::Cleanly => component.members.len() > inside.len() && inside.iter().all(|left| quorum.survives_leave(*left)),
+        Leave::Cleanly => {
+            component.members.len() > inside.len()
+                && inside.iter().all(|left| quorum.survives_leave(*left))
+        }
     };
     if !survives {
-        return Some(StopReason::against(if component.members.len() == inside.len() {
-            "no other member is in the primary component: clients would have no server".to_owned()
-        } else {
-            format!("without it, the others have no majority of the {total} votes, and would stop accepting writes")
-        }));
+        return Some(StopReason::against(
+            if component.members.len() == inside.len() {
+                "no other member is in the primary component: clients would have no server"
+                    .to_owned()
+            } else {
+                format!(
+                    "without it, the others have no majority of the {total} votes, and would stop accepting writes"
+                )
+            },
+        ));
     }
     lost.insert(UNASKED);
     if case.stop.leave == Leave::Cleanly || quorum.survives_loss(lost) {
@@ -132,17 +180,32 @@ fn quorum(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Opt
         .others
         .iter()
         .filter_map(|other| match other.who {
-            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::Elsewhere(ordinal) => Some(ordinal),
+            OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::Elsewhere(ordinal) => {
+                Some(ordinal)
+            }
             OtherMemberKind::Arbitrator | OtherMemberKind::Stranger => None,
         })
         .collect();
     if let Some(first) = unresponsive.first() {
-        let unseen = unresponsive.iter().all(|ordinal| matches!(standing(case.seen, *ordinal), Standing::Unseen(_)));
-        let text = format!("without it, the majority depends on {}, which does not respond", case.name(*first));
-        return Some(if unseen { StopReason::unknown(text) } else { StopReason::against(text) });
+        let unseen = unresponsive
+            .iter()
+            .all(|ordinal| matches!(standing(case.seen, *ordinal), Standing::Unseen(_)));
+        let text = format!(
+            "without it, the majority depends on {}, which does not respond",
+            case.name(*first)
+        );
+        return Some(if unseen {
+            StopReason::unknown(text)
+        } else {
+            StopReason::against(text)
+        });
     }
-    let arbitrator =
-        component.others.iter().any(|other| matches!(other.who, OtherMemberKind::Arbitrator | OtherMemberKind::Stranger));
+    let arbitrator = component.others.iter().any(|other| {
+        matches!(
+            other.who,
+            OtherMemberKind::Arbitrator | OtherMemberKind::Stranger
+        )
+    });
     (case.stop.nodes && arbitrator).then(|| {
         StopReason::unknown(
             "an arbitrator outside of this StatefulSet has a vote: if it runs on the same node, the majority is lost",
@@ -156,11 +219,14 @@ fn others(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Vec
     if inside.is_empty() {
         return reasons;
     }
-    let leaves_synced = inside.iter().any(|ordinal| status(case.seen, *ordinal).is_none_or(WsrepStatus::serves));
+    let leaves_synced = inside
+        .iter()
+        .any(|ordinal| status(case.seen, *ordinal).is_none_or(WsrepStatus::serves));
     let mut donor = false;
     for ordinal in case.others() {
         let name = case.name(ordinal);
-        let synced = status(case.seen, ordinal).filter(|status| component.ordinals.contains(&ordinal) && status.serves());
+        let synced = status(case.seen, ordinal)
+            .filter(|status| component.ordinals.contains(&ordinal) && status.serves());
         if let Some(status) = synced {
             donor = true;
             reasons.extend(busy(case, ordinal, status));
@@ -174,13 +240,24 @@ fn others(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Vec
             }));
         }
         if case.pod(ordinal).is_some_and(|pod| pod.deletion.is_some()) {
-            reasons.push(StopReason::against(format!("{name} is already being stopped")));
+            reasons.push(StopReason::against(format!(
+                "{name} is already being stopped"
+            )));
         }
     }
-    if !donor && component.others.iter().any(|other| other.who == OtherMemberKind::Stranger) {
-        reasons.push(StopReason::unknown("the other members are outside of this StatefulSet: check that one of them is Synced"));
+    if !donor
+        && component
+            .others
+            .iter()
+            .any(|other| other.who == OtherMemberKind::Stranger)
+    {
+        reasons.push(StopReason::unknown(
+            "the other members are outside of this StatefulSet: check that one of them is Synced",
+        ));
     } else if !donor {
-        reasons.push(StopReason::against("no other member is Synced: this is the last good copy that clients can use"));
+        reasons.push(StopReason::against(
+            "no other member is Synced: this is the last good copy that clients can use",
+        ));
     }
     reasons
 }
@@ -189,7 +266,11 @@ fn others(case: &Case, component: &Component, inside: &BTreeSet<Ordinal>) -> Vec
 /// default limit of 16, 1 % would be nothing at all, which a cluster under load never reaches.
 fn busy(case: &Case, ordinal: Ordinal, status: &WsrepStatus) -> Option<StopReason> {
     let galera = galera(case.seen, ordinal)?;
-    let limit = galera.options.get("gcs.fc_limit").and_then(|limit| limit.parse().ok()).unwrap_or(FC_LIMIT);
+    let limit = galera
+        .options
+        .get("gcs.fc_limit")
+        .and_then(|limit| limit.parse().ok())
+        .unwrap_or(FC_LIMIT);
     let name = case.name(ordinal);
     let few = match case.stop.load {
         Load::Quiet => FEW,
@@ -197,7 +278,9 @@ fn busy(case: &Case, ordinal: Ordinal, status: &WsrepStatus) -> Option<StopReaso
         Load::Any => return None,
     };
     if status.flow_control.active && case.stop.load == Load::Quiet {
-        return Some(StopReason::against(format!("writes are paused by flow control ({name})")));
+        return Some(StopReason::against(format!(
+            "writes are paused by flow control ({name})"
+        )));
     }
     (status.recv_queue > (limit / 100).max(few)).then(|| {
         StopReason::against(format!(
@@ -210,31 +293,54 @@ fn busy(case: &Case, ordinal: Ordinal, status: &WsrepStatus) -> Option<StopReaso
 /// It sends or receives a copy.
 fn transfer(case: &Case, ordinal: Ordinal) -> Option<StopReason> {
     if donors(case.seen).contains(&ordinal) {
-        return Some(StopReason::against("it is a donor: the member that receives its data would have to start again"));
+        return Some(StopReason::against(
+            "it is a donor: the member that receives its data would have to start again",
+        ));
     }
     let markers = || {
         let files = case.member(ordinal)?.files.known().ok()?;
-        files.transfer_markers.first().filter(|_| standing(case.seen, ordinal) == Standing::Quiet)
+        files
+            .transfer_markers
+            .first()
+            .filter(|_| standing(case.seen, ordinal) == Standing::Quiet)
     };
     if case.groups.joiners(case.seen).contains(&ordinal) || markers().is_some() {
-        return Some(StopReason::against("it is a joiner: its copy would remain incomplete"));
+        return Some(StopReason::against(
+            "it is a joiner: its copy would remain incomplete",
+        ));
     }
     None
 }
 
 /// How it will return, from two checks: by IST while the donors still have the write sets that it lacks, else by SST.
-pub(super) fn reach_in_time(first: &Snapshot, second: &Snapshot, stop: &StopScope) -> Vec<StopReason> {
+pub(super) fn reach_in_time(
+    first: &Snapshot,
+    second: &Snapshot,
+    stop: &StopScope,
+) -> Vec<StopReason> {
     let tell = |ordinal: &Ordinal| {
         let name = second.pod_name(*ordinal);
         let own = status(second, *ordinal)?;
-        let donors = second.members.keys().filter(|other| !stop.ordinals.contains(other));
-        let donors = donors.filter_map(|other| status(second, *other).filter(|status| status.serves()));
+        let donors = second
+            .members
+            .keys()
+            .filter(|other| !stop.ordinals.contains(other));
+        let donors =
+            donors.filter_map(|other| status(second, *other).filter(|status| status.serves()));
         let donors: Vec<&WsrepStatus> = donors.collect();
         // While clients write, each one reports another moment: the one that was queried last is not ahead of the others.
         let newest = donors.iter().filter_map(|donor| donor.last_committed).max();
-        let position = Position { uuid: own.local_state_uuid, seqno: own.last_committed.min(newest), gtid: None };
-        let reach = donors.into_iter().filter(|donor| ist_possible(&position, donor) == Some(true));
-        let reach = reach.filter_map(|donor| Some(own.last_committed?.saturating_sub(donor.cached_downto?) + 1)).max();
+        let position = Position {
+            uuid: own.local_state_uuid,
+            seqno: own.last_committed.min(newest),
+            gtid: None,
+        };
+        let reach = donors
+            .into_iter()
+            .filter(|donor| ist_possible(&position, donor) == Some(true));
+        let reach = reach
+            .filter_map(|donor| Some(own.last_committed?.saturating_sub(donor.cached_downto?) + 1))
+            .max();
         let Some(reach) = reach else {
             return Some(StopReason::note(format!(
                 "{name} would return by a full state transfer (SST): no donor has the write sets that it will lack"
@@ -242,8 +348,12 @@ pub(super) fn reach_in_time(first: &Snapshot, second: &Snapshot, stop: &StopScop
         };
         let before = status(first, *ordinal)?.last_committed?;
         let written = own.last_committed?.saturating_sub(before);
-        let millis = u64::try_from(second.taken.duration_since(first.taken).as_millis()).unwrap_or(0);
-        let rate = match written.checked_mul(60_000).and_then(|written| written.checked_div(millis)) {
+        let millis =
+            u64::try_from(second.taken.duration_since(first.taken).as_millis()).unwrap_or(0);
+        let rate = match written
+            .checked_mul(60_000)
+            .and_then(|written| written.checked_div(millis))
+        {
             Some(0) | None => "nothing is written now".to_owned(),
             Some(per_minute) => format!("{per_minute} are written per minute now"),
         };
@@ -259,7 +369,13 @@ fn state(seen: &Snapshot, ordinal: Ordinal) -> &str {
 }
 
 fn galera(seen: &Snapshot, ordinal: Ordinal) -> Option<&Galera> {
-    seen.members.get(&ordinal)?.server.known().ok()?.galera.as_ref()
+    seen.members
+        .get(&ordinal)?
+        .server
+        .known()
+        .ok()?
+        .galera
+        .as_ref()
 }
 
 fn status(seen: &Snapshot, ordinal: Ordinal) -> Option<&WsrepStatus> {

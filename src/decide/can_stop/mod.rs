@@ -94,15 +94,24 @@ pub struct StopReason {
 
 impl StopReason {
     fn against(text: impl Into<String>) -> Self {
-        Self { weight: Weight::Against, text: text.into() }
+        Self {
+            weight: Weight::Against,
+            text: text.into(),
+        }
     }
 
     fn unknown(text: impl Into<String>) -> Self {
-        Self { weight: Weight::Unknown, text: text.into() }
+        Self {
+            weight: Weight::Unknown,
+            text: text.into(),
+        }
     }
 
     fn note(text: impl Into<String>) -> Self {
-        Self { weight: Weight::Note, text: text.into() }
+        Self {
+            weight: Weight::Note,
+            text: text.into(),
+        }
     }
 }
 
@@ -125,7 +134,11 @@ impl StopDecision {
     /// The answer for one pod: what is about the cluster is about every pod.
     #[must_use]
     pub fn answer_of(&self, ordinal: Ordinal) -> Answer {
-        answer(self.whole.iter().chain(self.pods.get(&ordinal).into_iter().flatten()))
+        answer(
+            self.whole
+                .iter()
+                .chain(self.pods.get(&ordinal).into_iter().flatten()),
+        )
     }
 }
 
@@ -141,11 +154,19 @@ fn answer<'a>(reasons: impl Iterator<Item = &'a StopReason>) -> Answer {
 #[must_use]
 pub fn can_stop(seen: &Snapshot, stop: &StopScope, beside: &PodContext) -> StopDecision {
     let case = Case::new(seen, stop);
-    let mut decision =
-        StopDecision { whole: Vec::new(), pods: stop.ordinals.iter().map(|ordinal| (*ordinal, Vec::new())).collect() };
+    let mut decision = StopDecision {
+        whole: Vec::new(),
+        pods: stop
+            .ordinals
+            .iter()
+            .map(|ordinal| (*ordinal, Vec::new()))
+            .collect(),
+    };
     if case.running.is_empty() {
         for (ordinal, reasons) in &mut decision.pods {
-            reasons.push(StopReason::note("it is already down: stopping it changes nothing"));
+            reasons.push(StopReason::note(
+                "it is already down: stopping it changes nothing",
+            ));
             reasons.extend(doomed_claim(seen, *ordinal));
         }
         return decision;
@@ -155,18 +176,26 @@ pub fn can_stop(seen: &Snapshot, stop: &StopScope, beside: &PodContext) -> StopD
         Topology::Galera => galera::decide(&case, &mut decision),
         Topology::Replication { primary } => replication::decide(&case, primary, &mut decision),
         Topology::Single => {
-            decision.whole.push(StopReason::against("it is the only server: while it is down, clients cannot connect"));
+            decision.whole.push(StopReason::against(
+                "it is the only server: while it is down, clients cannot connect",
+            ));
         }
         Topology::Independent => {
-            decision.whole.push(StopReason::against("the servers do not replicate: no other server has the data of this one"));
+            decision.whole.push(StopReason::against(
+                "the servers do not replicate: no other server has the data of this one",
+            ));
         }
         Topology::Unknown { .. } => {
-            decision.whole.push(StopReason::unknown("too few servers respond to tell what kind of cluster this is"));
+            decision.whole.push(StopReason::unknown(
+                "too few servers respond to tell what kind of cluster this is",
+            ));
         }
     }
     for (ordinal, reasons) in &mut decision.pods {
         if !case.running.contains(ordinal) {
-            reasons.push(StopReason::note("it is already down: stopping it changes nothing"));
+            reasons.push(StopReason::note(
+                "it is already down: stopping it changes nothing",
+            ));
         } else {
             reasons.extend(volume(&case, *ordinal, beside));
             reasons.extend(switches(seen, *ordinal));
@@ -179,19 +208,39 @@ pub fn can_stop(seen: &Snapshot, stop: &StopScope, beside: &PodContext) -> StopD
 
 /// Decides by two checks at least eight seconds apart (safety G1, D7): both must allow it, and nothing may have changed.
 #[must_use]
-pub fn confirmed(first: &Snapshot, second: &Snapshot, stop: &StopScope, beside: &PodContext) -> StopDecision {
+pub fn confirmed(
+    first: &Snapshot,
+    second: &Snapshot,
+    stop: &StopScope,
+    beside: &PodContext,
+) -> StopDecision {
     let mut decision = can_stop(second, stop, beside);
     let before = can_stop(first, stop, beside);
     let spoke = |reason: &StopReason| reason.weight == Weight::Against;
-    decision.whole.extend(before.whole.into_iter().chain(before.pods.into_values().flatten()).filter(spoke));
+    decision.whole.extend(
+        before
+            .whole
+            .into_iter()
+            .chain(before.pods.into_values().flatten())
+            .filter(spoke),
+    );
     let settlement = settled(first, second);
-    decision.whole.extend(settlement.too_soon.map(StopReason::unknown));
     decision
         .whole
-        .extend(settlement.moved.into_iter().map(|moved| StopReason::against(format!("the cluster is changing: {moved}"))));
-    decision.whole.extend(galera::reach_in_time(first, second, stop));
+        .extend(settlement.too_soon.map(StopReason::unknown));
+    decision.whole.extend(
+        settlement
+            .moved
+            .into_iter()
+            .map(|moved| StopReason::against(format!("the cluster is changing: {moved}"))),
+    );
+    decision
+        .whole
+        .extend(galera::reach_in_time(first, second, stop));
     let mut seen = BTreeSet::new();
-    decision.whole.retain(|reason| seen.insert(reason.text.clone()));
+    decision
+        .whole
+        .retain(|reason| seen.insert(reason.text.clone()));
     decision
 }
 
@@ -207,8 +256,19 @@ struct Case<'a> {
 
 impl<'a> Case<'a> {
     fn new(seen: &'a Snapshot, stop: &'a StopScope) -> Self {
-        let running = stop.ordinals.iter().copied().filter(|ordinal| standing(seen, *ordinal) != Standing::Down).collect();
-        Self { seen, stop, topology: Topology::of(seen), groups: Groups::of(seen), running }
+        let running = stop
+            .ordinals
+            .iter()
+            .copied()
+            .filter(|ordinal| standing(seen, *ordinal) != Standing::Down)
+            .collect();
+        Self {
+            seen,
+            stop,
+            topology: Topology::of(seen),
+            groups: Groups::of(seen),
+            running,
+        }
     }
 
     fn name(&self, ordinal: Ordinal) -> String {
@@ -225,8 +285,14 @@ impl<'a> Case<'a> {
 
     /// The other members: every ordinal that the StatefulSet has, or that has a pod, and that is not to stop.
     fn others(&self) -> BTreeSet<Ordinal> {
-        let all = self.seen.objects.stateful_set.wanted().chain(self.seen.members.keys().copied());
-        all.filter(|ordinal| !self.stop.ordinals.contains(ordinal)).collect()
+        let all = self
+            .seen
+            .objects
+            .stateful_set
+            .wanted()
+            .chain(self.seen.members.keys().copied());
+        all.filter(|ordinal| !self.stop.ordinals.contains(ordinal))
+            .collect()
     }
 }
 
@@ -237,24 +303,48 @@ fn rollout(seen: &Snapshot) -> Option<StopReason> {
         return Some(StopReason::against("the StatefulSet is being deleted"));
     }
     if set.observed_generation < set.generation {
-        return Some(StopReason::against("the StatefulSet controller has not processed the last change yet"));
+        return Some(StopReason::against(
+            "the StatefulSet controller has not processed the last change yet",
+        ));
     }
-    let UpdateStrategy::RollingUpdate { partition } = set.update_strategy else { return None };
+    let UpdateStrategy::RollingUpdate { partition } = set.update_strategy else {
+        return None;
+    };
     let due = |(ordinal, member): (Ordinal, &Member)| {
-        let old = member.pod.as_ref()?.revision.as_ref().is_some_and(|revision| *revision != set.update_revision);
+        let old = member
+            .pod
+            .as_ref()?
+            .revision
+            .as_ref()
+            .is_some_and(|revision| *revision != set.update_revision);
         (old && ordinal.0 >= set.start.saturating_add(partition)).then(|| seen.pod_name(ordinal))
     };
     let due: Vec<String> = seen.expected().filter_map(due).collect();
-    (!due.is_empty()).then(|| StopReason::against(format!("a rollout is in progress, and will restart {}", due.join(", "))))
+    (!due.is_empty()).then(|| {
+        StopReason::against(format!(
+            "a rollout is in progress, and will restart {}",
+            due.join(", ")
+        ))
+    })
 }
 
 /// Where its data is stored.
 fn volume(case: &Case, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason> {
     let (seen, mut reasons) = (case.seen, Vec::new());
     let lost = seen.lost_with_pod(ordinal);
-    reasons.extend(lost.map(|folder| StopReason::against(format!("its {} is on {}", folder.contents, folder.medium))));
-    let Some(pod) = case.pod(ordinal) else { return reasons };
-    let claims = seen.objects.claims.known().into_iter().flatten().filter(|claim| pod.claims.contains(&claim.name));
+    reasons.extend(lost.map(|folder| {
+        StopReason::against(format!("its {} is on {}", folder.contents, folder.medium))
+    }));
+    let Some(pod) = case.pod(ordinal) else {
+        return reasons;
+    };
+    let claims = seen
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter(|claim| pod.claims.contains(&claim.name));
     let volumes: BTreeSet<&String> = claims.filter_map(|claim| claim.volume.as_ref()).collect();
     match &beside.volumes {
         Fact::Known(local) => {
@@ -269,11 +359,23 @@ fn volume(case: &Case, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason>
                 })
             }));
         }
-        Fact::Unknown(why) => reasons.push(StopReason::note(format!("? whether its volume exists only on its node: {why}"))),
+        Fact::Unknown(why) => reasons.push(StopReason::note(format!(
+            "? whether its volume exists only on its node: {why}"
+        ))),
     }
-    let cordoned =
-        seen.objects.nodes.known().into_iter().flatten().find(|node| Some(&node.name) == pod.node.as_ref() && node.cordoned);
-    reasons.extend(cordoned.map(|node| StopReason::note(format!("{} is cordoned: the pod cannot return to it now", node.name))));
+    let cordoned = seen
+        .objects
+        .nodes
+        .known()
+        .into_iter()
+        .flatten()
+        .find(|node| Some(&node.name) == pod.node.as_ref() && node.cordoned);
+    reasons.extend(cordoned.map(|node| {
+        StopReason::note(format!(
+            "{} is cordoned: the pod cannot return to it now",
+            node.name
+        ))
+    }));
     reasons
 }
 
@@ -281,8 +383,13 @@ fn volume(case: &Case, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason>
 fn doomed_claim(seen: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
     let pod = seen.members.get(&ordinal)?.pod.as_ref()?;
     let claims = seen.objects.claims.known().ok()?;
-    let doomed = claims.iter().find(|claim| pod.claims.contains(&claim.name) && claim.deletion.is_some())?;
-    Some(StopReason::against(format!("its PVC {} is being deleted: the data is deleted when the pod stops", doomed.name)))
+    let doomed = claims
+        .iter()
+        .find(|claim| pod.claims.contains(&claim.name) && claim.deletion.is_some())?;
+    Some(StopReason::against(format!(
+        "its PVC {} is being deleted: the data is deleted when the pod stops",
+        doomed.name
+    )))
 }
 
 /// A switch that makes the next start of this pod bootstrap a cluster of its own.
@@ -290,28 +397,47 @@ fn switches(seen: &Snapshot, ordinal: Ordinal) -> Option<StopReason> {
     let files = seen.members.get(&ordinal)?.files.known().ok();
     // The running server's own flag was its start script's choice for that start; what is in files and template counts next time.
     let lasting = |switch: &&String| !switch.starts_with("flag ");
-    let own = files.into_iter().flat_map(|disk| &disk.bootstrap_switches).filter(lasting);
-    let switch = own.chain(&seen.objects.stateful_set.layout.bootstrap_switches).next()?;
-    Some(StopReason::against(format!("its next start would bootstrap a cluster of its own ({switch})")))
+    let own = files
+        .into_iter()
+        .flat_map(|disk| &disk.bootstrap_switches)
+        .filter(lasting);
+    let switch = own
+        .chain(&seen.objects.stateful_set.layout.bootstrap_switches)
+        .next()?;
+    Some(StopReason::against(format!(
+        "its next start would bootstrap a cluster of its own ({switch})"
+    )))
 }
 
 fn budgets(seen: &Snapshot, ordinal: Ordinal, beside: &PodContext) -> Vec<StopReason> {
     let name = seen.pod_name(ordinal);
     let budgets = match &beside.budgets {
         Fact::Known(budgets) => budgets,
-        Fact::Unknown(why) => return vec![StopReason::note(format!("? whether a PodDisruptionBudget allows it: {why}"))],
-    };
-    let own: Vec<&Budget> =
-        budgets.iter().filter(|budget| budget.namespace == seen.target.namespace && budget.pods.contains(&name)).collect();
-    let told = |budget: &&Budget| match (budget.current, budget.allowed) {
-        (true, 0) => Some(StopReason::against(format!("PodDisruptionBudget {} allows no disruption now", budget.name))),
-        (true, _) => None,
-        (false, _) => {
-            Some(StopReason::note(format!("? PodDisruptionBudget {} was changed and has not been evaluated yet", budget.name)))
+        Fact::Unknown(why) => {
+            return vec![StopReason::note(format!(
+                "? whether a PodDisruptionBudget allows it: {why}"
+            ))];
         }
     };
+    let own: Vec<&Budget> = budgets
+        .iter()
+        .filter(|budget| budget.namespace == seen.target.namespace && budget.pods.contains(&name))
+        .collect();
+    let told = |budget: &&Budget| match (budget.current, budget.allowed) {
+        (true, 0) => Some(StopReason::against(format!(
+            "PodDisruptionBudget {} allows no disruption now",
+            budget.name
+        ))),
+        (true, _) => None,
+        (false, _) => Some(StopReason::note(format!(
+            "? PodDisruptionBudget {} was changed and has not been evaluated yet",
+            budget.name
+        ))),
+    };
     if own.is_empty() {
-        return vec![StopReason::note("no PodDisruptionBudget selects it: Kubernetes would evict it at any time")];
+        return vec![StopReason::note(
+            "no PodDisruptionBudget selects it: Kubernetes would evict it at any time",
+        )];
     }
     let several = (own.len() > 1).then(|| {
         let names: Vec<&str> = own.iter().map(|budget| budget.name.as_str()).collect();

@@ -93,7 +93,11 @@ pub enum Bar {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CandidateLoss {
     /// Write sets `from..=to`, which only these members have. This is an upper bound: changes of the membership also have numbers.
-    WriteSets { of: BTreeSet<Ordinal>, from: u64, to: u64 },
+    WriteSets {
+        of: BTreeSet<Ordinal>,
+        from: u64,
+        to: u64,
+    },
     /// All data that these members have under another state UUID.
     History { uuid: Uuid, of: BTreeSet<Ordinal> },
     /// Everything that only these members have: their positions are unknown.
@@ -120,7 +124,8 @@ impl Candidate {
     /// group had discarded what it had before.
     #[must_use]
     pub fn counts(&self) -> bool {
-        let discarded = |bar: &Bar| matches!(bar, Bar::HalfCopy(_) | Bar::EmptyGrastate | Bar::NoDatabase);
+        let discarded =
+            |bar: &Bar| matches!(bar, Bar::HalfCopy(_) | Bar::EmptyGrastate | Bar::NoDatabase);
         !matches!(&self.trust, Trust::Never(bars) if bars.iter().any(discarded))
     }
 
@@ -147,10 +152,17 @@ pub(super) struct Participant<'a> {
 
 pub(super) type Participants<'a> = BTreeMap<Ordinal, Participant<'a>>;
 
-pub(super) fn of(layout: &Layout, participant: &Participant<'_>, recovered: Option<&Recovered>) -> Candidate {
+pub(super) fn of(
+    layout: &Layout,
+    participant: &Participant<'_>,
+    recovered: Option<&Recovered>,
+) -> Candidate {
     let server = participant.server.and_then(|server| server.known().ok());
     let galera = server.and_then(|server| server.galera.as_ref());
-    let misplaced = participant.files.ok().and_then(|disk| misplaced(layout, disk));
+    let misplaced = participant
+        .files
+        .ok()
+        .and_then(|disk| misplaced(layout, disk));
     let disk = match &misplaced {
         Some(why) => Err(why),
         None => participant.files,
@@ -168,21 +180,48 @@ pub(super) fn of(layout: &Layout, participant: &Participant<'_>, recovered: Opti
     } else {
         position(disk.ok(), galera, participant.standing, recovered)
     };
-    let in_file = disk.ok().and_then(|disk| disk.grastate.parsed()).map(|state| state.uuid);
-    let by_recovery = recovered.and_then(|recovered| recovered.position.known().ok()).map(|found| found.uuid);
+    let in_file = disk
+        .ok()
+        .and_then(|disk| disk.grastate.parsed())
+        .map(|state| state.uuid);
+    let by_recovery = recovered
+        .and_then(|recovered| recovered.position.known().ok())
+        .map(|found| found.uuid);
     let by_server = galera.map(|galera| galera.status.local_state_uuid);
-    let histories = [in_file, by_recovery, by_server].into_iter().flatten().filter(|uuid| !uuid.is_nil()).collect();
+    let histories = [in_file, by_recovery, by_server]
+        .into_iter()
+        .flatten()
+        .filter(|uuid| !uuid.is_nil())
+        .collect();
     let recovery_tried = recovered.is_some_and(|recovered| recovered.by == RecoveredBy::Helper);
     let safe_to_bootstrap = disk.is_ok_and(safe);
-    let is_at_rest = participant.files.is_ok_and(|disk| disk.process == ServerProcess::None);
-    Candidate { is_at_rest, position, histories, trust, safe_to_bootstrap, recovery_tried, losses: Vec::new() }
+    let is_at_rest = participant
+        .files
+        .is_ok_and(|disk| disk.process == ServerProcess::None);
+    Candidate {
+        is_at_rest,
+        position,
+        histories,
+        trust,
+        safe_to_bootstrap,
+        recovery_tried,
+        losses: Vec::new(),
+    }
 }
 
 /// Without a running server, the configuration files name the data directory. If they are wrong, a directory of the image would be read
 /// instead of the volume, and look empty, and an empty directory never prevents an election.
 fn misplaced(layout: &Layout, disk: &Disk) -> Option<Why> {
-    let on_a_mount = layout.mounts.iter().any(|mount| is_below(&disk.datadir, &mount.path));
-    let text = || format!("the data directory {} is on no volume of the pod", disk.datadir);
+    let on_a_mount = layout
+        .mounts
+        .iter()
+        .any(|mount| is_below(&disk.datadir, &mount.path));
+    let text = || {
+        format!(
+            "the data directory {} is on no volume of the pod",
+            disk.datadir
+        )
+    };
     (disk.process == ServerProcess::None && !on_a_mount).then(|| Why::Failed(text()))
 }
 
@@ -193,9 +232,17 @@ fn position(
     standing: Standing<'_>,
     recovered: Option<&Recovered>,
 ) -> ReportedPosition {
-    let status = galera.map(|galera| &galera.status).filter(|status| !status.local_state_uuid.is_nil());
-    if let Some((uuid, seqno)) = status.and_then(|status| Some((status.local_state_uuid, status.last_committed?))) {
-        return ReportedPosition::At(At { uuid, seqno, from: PositionSource::Sql });
+    let status = galera
+        .map(|galera| &galera.status)
+        .filter(|status| !status.local_state_uuid.is_nil());
+    if let Some((uuid, seqno)) =
+        status.and_then(|status| Some((status.local_state_uuid, status.last_committed?)))
+    {
+        return ReportedPosition::At(At {
+            uuid,
+            seqno,
+            from: PositionSource::Sql,
+        });
     }
     if galera.is_some() {
         return ReportedPosition::Unknown("its server reports no position".to_owned());
@@ -204,9 +251,15 @@ fn position(
     if let Some(recovered) = helper {
         return recovery(recovered, PositionSource::Recovery);
     }
-    let Some(disk) = disk else { return ReportedPosition::Unknown("its files could not be read".to_owned()) };
+    let Some(disk) = disk else {
+        return ReportedPosition::Unknown("its files could not be read".to_owned());
+    };
     if let Some((uuid, seqno)) = clean(disk) {
-        return ReportedPosition::At(At { uuid, seqno, from: PositionSource::Grastate });
+        return ReportedPosition::At(At {
+            uuid,
+            seqno,
+            from: PositionSource::Grastate,
+        });
     }
     match recovered.map(|recovered| recovery(recovered, PositionSource::StartLog)) {
         Some(told @ ReportedPosition::At(_)) => told,
@@ -220,9 +273,9 @@ fn recovery(recovered: &Recovered, from: PositionSource) -> ReportedPosition {
         Fact::Known(found) => match (found.known(), found.seqno) {
             (Some((uuid, seqno)), _) => ReportedPosition::At(At { uuid, seqno, from }),
             (None, None) => ReportedPosition::None,
-            (None, Some(_)) => {
-                ReportedPosition::Unknown("its data has a zero UUID, so its position cannot be compared".to_owned())
-            }
+            (None, Some(_)) => ReportedPosition::Unknown(
+                "its data has a zero UUID, so its position cannot be compared".to_owned(),
+            ),
         },
     }
 }
@@ -230,17 +283,29 @@ fn recovery(recovered: &Recovered, from: PositionSource) -> ReportedPosition {
 /// The position that a server saved in a graceful shutdown. One that was killed while Galera was paused has also saved a seqno, but still
 /// has its view file. Its seqno is wrong: in a trial, trusting it lost four acknowledged rows.
 fn clean(disk: &Disk) -> Option<(Uuid, u64)> {
-    let state = disk.grastate.parsed().filter(|_| disk.gvwstate == StateFile::Absent && disk.process == ServerProcess::None)?;
-    state.seqno.filter(|_| !state.uuid.is_nil()).map(|seqno| (state.uuid, seqno))
+    let state = disk
+        .grastate
+        .parsed()
+        .filter(|_| disk.gvwstate == StateFile::Absent && disk.process == ServerProcess::None)?;
+    state
+        .seqno
+        .filter(|_| !state.uuid.is_nil())
+        .map(|seqno| (state.uuid, seqno))
 }
 
 fn why_unknown(disk: &Disk, standing: Standing<'_>) -> String {
     let seqno = disk.grastate.parsed().and_then(|state| state.seqno);
     let why = match (&disk.process, seqno) {
-        (ServerProcess::Running { .. }, _) if standing == Standing::Quiet => "its server runs and takes no statements",
+        (ServerProcess::Running { .. }, _) if standing == Standing::Quiet => {
+            "its server runs and takes no statements"
+        }
         (ServerProcess::Running { .. }, _) => "its server runs",
-        (ServerProcess::None, Some(_)) => "it has a seqno, and gvwstate.dat shows that its server did not stop cleanly",
-        (ServerProcess::None, None) => "no position was saved (seqno -1): the server was killed, or a later start failed",
+        (ServerProcess::None, Some(_)) => {
+            "it has a seqno, and gvwstate.dat shows that its server did not stop cleanly"
+        }
+        (ServerProcess::None, None) => {
+            "no position was saved (seqno -1): the server was killed, or a later start failed"
+        }
     };
     why.to_owned()
 }
@@ -248,7 +313,12 @@ fn why_unknown(disk: &Disk, standing: Standing<'_>) -> String {
 fn bars(disk: &Disk) -> Vec<Bar> {
     let mut bars = Vec::new();
     // Older journals contain marks that a donor leaves, too.
-    let marks: Vec<String> = disk.transfer_markers.iter().filter(|mark| *mark != "wsrep_sst.pid").cloned().collect();
+    let marks: Vec<String> = disk
+        .transfer_markers
+        .iter()
+        .filter(|mark| *mark != "wsrep_sst.pid")
+        .cloned()
+        .collect();
     if !marks.is_empty() {
         bars.push(Bar::HalfCopy(marks));
     }
@@ -274,9 +344,21 @@ fn safe(disk: &Disk) -> bool {
 }
 
 /// What the others have and `chosen` lacks.
-pub(super) fn losses(chosen: Ordinal, candidates: &BTreeMap<Ordinal, Candidate>) -> Vec<CandidateLoss> {
-    let Some(own) = candidates.get(&chosen).filter(|own| own.trust == Trust::Whole) else { return Vec::new() };
-    let others = || candidates.iter().filter(|(ordinal, other)| **ordinal != chosen && other.counts());
+pub(super) fn losses(
+    chosen: Ordinal,
+    candidates: &BTreeMap<Ordinal, Candidate>,
+) -> Vec<CandidateLoss> {
+    let Some(own) = candidates
+        .get(&chosen)
+        .filter(|own| own.trust == Trust::Whole)
+    else {
+        return Vec::new();
+    };
+    let others = || {
+        candidates
+            .iter()
+            .filter(|(ordinal, other)| **ordinal != chosen && other.counts())
+    };
     let mut losses = Vec::new();
     let mut erased: BTreeMap<Uuid, BTreeSet<Ordinal>> = BTreeMap::new();
     for (ordinal, other) in others() {
@@ -284,7 +366,11 @@ pub(super) fn losses(chosen: Ordinal, candidates: &BTreeMap<Ordinal, Candidate>)
             erased.entry(*uuid).or_default().insert(*ordinal);
         }
     }
-    losses.extend(erased.into_iter().map(|(uuid, of)| CandidateLoss::History { uuid, of }));
+    losses.extend(
+        erased
+            .into_iter()
+            .map(|(uuid, of)| CandidateLoss::History { uuid, of }),
+    );
     if let Some(at) = own.at() {
         let ahead: BTreeMap<Ordinal, u64> = others()
             .filter_map(|(ordinal, other)| Some((*ordinal, other.at()?)))
@@ -292,11 +378,16 @@ pub(super) fn losses(chosen: Ordinal, candidates: &BTreeMap<Ordinal, Candidate>)
             .map(|(ordinal, other)| (ordinal, other.seqno))
             .collect();
         if let Some(to) = ahead.values().copied().max() {
-            losses.push(CandidateLoss::WriteSets { of: ahead.into_keys().collect(), from: at.seqno + 1, to });
+            losses.push(CandidateLoss::WriteSets {
+                of: ahead.into_keys().collect(),
+                from: at.seqno + 1,
+                to,
+            });
         }
     }
     // If its own position is unknown, it is unknown what the others have more than it.
-    let unknown = others().filter(|(_, other)| other.hides() || (own.at().is_none() && !other.histories.is_empty()));
+    let unknown = others()
+        .filter(|(_, other)| other.hides() || (own.at().is_none() && !other.histories.is_empty()));
     let of: BTreeSet<Ordinal> = unknown.map(|(ordinal, _)| *ordinal).collect();
     if !of.is_empty() {
         losses.push(CandidateLoss::Unknown { of });

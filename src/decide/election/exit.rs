@@ -9,11 +9,15 @@ use super::{ElectionOutcome, NoElectionReason};
 /// permission is missing, else 4.
 #[must_use]
 pub fn exit(outcome: &ElectionOutcome) -> Exit {
-    let ElectionOutcome::Refused(reasons) = outcome else { return Exit::Ok };
+    let ElectionOutcome::Refused(reasons) = outcome else {
+        return Exit::Ok;
+    };
     let settled = |reason: &NoElectionReason| {
         matches!(
             reason,
-            NoElectionReason::Histories(_) | NoElectionReason::DistrustedAhead { .. } | NoElectionReason::NoneComplete
+            NoElectionReason::Histories(_)
+                | NoElectionReason::DistrustedAhead { .. }
+                | NoElectionReason::NoneComplete
         )
     };
     let forbidden = |reason: &NoElectionReason| match reason {

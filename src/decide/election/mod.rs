@@ -43,7 +43,10 @@ pub enum ElectionOutcome {
     /// These form a primary component. The others join them, and a bootstrap would create a second cluster (safety A1).
     NotNeeded { primary: BTreeSet<Ordinal> },
     /// Starting `ordinal` loses nothing that is known. `tied` are at the same position.
-    Elected { ordinal: Ordinal, tied: BTreeSet<Ordinal> },
+    Elected {
+        ordinal: Ordinal,
+        tied: BTreeSet<Ordinal>,
+    },
     /// None may be elected.
     Refused(Vec<NoElectionReason>),
 }
@@ -62,7 +65,12 @@ pub enum NoElectionReason {
     /// The files of these do not contain their position.
     PositionUnknown(BTreeSet<Ordinal>),
     /// These may not be elected, and have more than the best one that may be: write sets `from..=to`.
-    DistrustedAhead { ordinals: BTreeSet<Ordinal>, best: Ordinal, from: u64, to: u64 },
+    DistrustedAhead {
+        ordinals: BTreeSet<Ordinal>,
+        best: Ordinal,
+        from: u64,
+        to: u64,
+    },
     /// No data directory is complete.
     NoneComplete,
 }
@@ -71,11 +79,29 @@ pub enum NoElectionReason {
 #[must_use]
 pub fn elect(seen: &Snapshot, recovered: &BTreeMap<Ordinal, Recovered>) -> Election {
     let participants = seen.members.iter().map(|(ordinal, member)| {
-        (*ordinal, Participant { server: Some(&member.server), files: member.files.known(), standing: standing(seen, *ordinal) })
+        (
+            *ordinal,
+            Participant {
+                server: Some(&member.server),
+                files: member.files.known(),
+                standing: standing(seen, *ordinal),
+            },
+        )
     });
     let election = among(seen, &participants.collect(), recovered);
-    let primary: BTreeSet<Ordinal> = Groups::of(seen).primaries().flat_map(|component| &component.ordinals).copied().collect();
-    if primary.is_empty() { election } else { Election { outcome: ElectionOutcome::NotNeeded { primary }, ..election } }
+    let primary: BTreeSet<Ordinal> = Groups::of(seen)
+        .primaries()
+        .flat_map(|component| &component.ordinals)
+        .copied()
+        .collect();
+    if primary.is_empty() {
+        election
+    } else {
+        Election {
+            outcome: ElectionOutcome::NotNeeded { primary },
+            ..election
+        }
+    }
 }
 
 /// The election among data directories that were read while no server ran, and those that could not be read. No other ordinal counts.
@@ -86,61 +112,133 @@ pub fn elect_files(
     unread: &BTreeMap<Ordinal, Why>,
     recovered: &BTreeMap<Ordinal, Recovered>,
 ) -> Election {
-    let files: Vec<_> =
-        files.iter().map(|(ordinal, disk)| (*ordinal, Disk { process: ServerProcess::None, ..disk.clone() })).collect();
-    let all =
-        files.iter().map(|(ordinal, disk)| (*ordinal, Ok(disk))).chain(unread.iter().map(|(ordinal, why)| (*ordinal, Err(why))));
-    let participants = all.map(|(ordinal, files)| (ordinal, Participant { server: None, files, standing: Standing::Down }));
+    let files: Vec<_> = files
+        .iter()
+        .map(|(ordinal, disk)| {
+            (
+                *ordinal,
+                Disk {
+                    process: ServerProcess::None,
+                    ..disk.clone()
+                },
+            )
+        })
+        .collect();
+    let all = files
+        .iter()
+        .map(|(ordinal, disk)| (*ordinal, Ok(disk)))
+        .chain(unread.iter().map(|(ordinal, why)| (*ordinal, Err(why))));
+    let participants = all.map(|(ordinal, files)| {
+        (
+            ordinal,
+            Participant {
+                server: None,
+                files,
+                standing: Standing::Down,
+            },
+        )
+    });
     among(seen, &participants.collect(), recovered)
 }
 
-fn among(seen: &Snapshot, participants: &Participants<'_>, recovered: &BTreeMap<Ordinal, Recovered>) -> Election {
+fn among(
+    seen: &Snapshot,
+    participants: &Participants<'_>,
+    recovered: &BTreeMap<Ordinal, Recovered>,
+) -> Election {
     let layout = &seen.objects.stateful_set.layout;
     let mut candidates: BTreeMap<Ordinal, Candidate> = participants
         .iter()
-        .map(|(ordinal, participant)| (*ordinal, candidate::of(layout, participant, recovered.get(ordinal))))
+        .map(|(ordinal, participant)| {
+            (
+                *ordinal,
+                candidate::of(layout, participant, recovered.get(ordinal)),
+            )
+        })
         .collect();
     if ended_in_ddl(seen, participants, &candidates) {
-        candidates.values_mut().for_each(|candidate| candidate.trust = Trust::Whole);
+        candidates
+            .values_mut()
+            .for_each(|candidate| candidate.trust = Trust::Whole);
     }
-    let losses: BTreeMap<Ordinal, Vec<CandidateLoss>> =
-        candidates.keys().map(|ordinal| (*ordinal, candidate::losses(*ordinal, &candidates))).collect();
+    let losses: BTreeMap<Ordinal, Vec<CandidateLoss>> = candidates
+        .keys()
+        .map(|ordinal| (*ordinal, candidate::losses(*ordinal, &candidates)))
+        .collect();
     for (ordinal, losses) in losses {
-        candidates.entry(ordinal).and_modify(|candidate| candidate.losses = losses);
+        candidates
+            .entry(ordinal)
+            .and_modify(|candidate| candidate.losses = losses);
     }
     let outcome = outcome(seen, participants, &candidates);
     let operator = operator::choice(seen, participants, recovered);
-    Election { candidates, outcome, operator }
+    Election {
+        candidates,
+        outcome,
+        operator,
+    }
 }
 
 /// Galera keeps a zero UUID in `grastate.dat` while it executes DDL (11.8, seen). On one member this cannot be told from data that must not be
 /// trusted, but such data has got there by a transfer from another member: if all have it, they were killed during such a statement.
-fn ended_in_ddl(seen: &Snapshot, participants: &Participants<'_>, candidates: &BTreeMap<Ordinal, Candidate>) -> bool {
+fn ended_in_ddl(
+    seen: &Snapshot,
+    participants: &Participants<'_>,
+    candidates: &BTreeMap<Ordinal, Candidate>,
+) -> bool {
     let is_zero = |candidate: &Candidate| candidate.trust == Trust::Never(vec![Bar::ZeroUuid]);
     // A program that marks data as not to be trusted deletes this file; a server that is killed leaves it.
-    let was_killed = |participant: &Participant<'_>| participant.files.is_ok_and(|disk| disk.gvwstate != StateFile::Absent);
-    let are_all = seen.objects.stateful_set.wanted().all(|ordinal| candidates.contains_key(&ordinal));
-    are_all && !candidates.is_empty() && candidates.values().all(is_zero) && participants.values().all(was_killed)
+    let was_killed = |participant: &Participant<'_>| {
+        participant
+            .files
+            .is_ok_and(|disk| disk.gvwstate != StateFile::Absent)
+    };
+    let are_all = seen
+        .objects
+        .stateful_set
+        .wanted()
+        .all(|ordinal| candidates.contains_key(&ordinal));
+    are_all
+        && !candidates.is_empty()
+        && candidates.values().all(is_zero)
+        && participants.values().all(was_killed)
 }
 
-fn outcome(seen: &Snapshot, participants: &Participants<'_>, candidates: &BTreeMap<Ordinal, Candidate>) -> ElectionOutcome {
+fn outcome(
+    seen: &Snapshot,
+    participants: &Participants<'_>,
+    candidates: &BTreeMap<Ordinal, Candidate>,
+) -> ElectionOutcome {
     let reasons = obstacles(seen, participants, candidates);
     if !reasons.is_empty() {
         return ElectionOutcome::Refused(reasons);
     }
-    let whole: BTreeMap<Ordinal, u64> =
-        candidates.iter().filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.electable()?.seqno))).collect();
+    let whole: BTreeMap<Ordinal, u64> = candidates
+        .iter()
+        .filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.electable()?.seqno)))
+        .collect();
     let best: BTreeSet<Ordinal> = {
         let highest = whole.values().max();
-        whole.iter().filter(|(_, seqno)| Some(*seqno) == highest).map(|(ordinal, _)| *ordinal).collect()
+        whole
+            .iter()
+            .filter(|(_, seqno)| Some(*seqno) == highest)
+            .map(|(ordinal, _)| *ordinal)
+            .collect()
     };
-    let Some(ordinal) = best.iter().copied().min_by_key(|ordinal| preference(*ordinal, &candidates[ordinal])) else {
+    let Some(ordinal) = best
+        .iter()
+        .copied()
+        .min_by_key(|ordinal| preference(*ordinal, &candidates[ordinal]))
+    else {
         return ElectionOutcome::Refused(vec![NoElectionReason::NoneComplete]);
     };
     if let Some(ahead) = distrusted_ahead(candidates, ordinal, whole[&ordinal]) {
         return ElectionOutcome::Refused(vec![ahead]);
     }
-    ElectionOutcome::Elected { ordinal, tied: best.into_iter().filter(|tied| *tied != ordinal).collect() }
+    ElectionOutcome::Elected {
+        ordinal,
+        tied: best.into_iter().filter(|tied| *tied != ordinal).collect(),
+    }
 }
 
 /// Everything that prevents an election because it is unknown or cannot be compared.
@@ -155,8 +253,12 @@ fn obstacles(
     }
     let hidden: BTreeMap<Ordinal, Why> = participants
         .iter()
-        .filter(|(_, participant)| matches!(participant.standing, Standing::Unseen(_) | Standing::Hung))
-        .filter_map(|(ordinal, participant)| Some((*ordinal, participant.server?.known().err()?.clone())))
+        .filter(|(_, participant)| {
+            matches!(participant.standing, Standing::Unseen(_) | Standing::Hung)
+        })
+        .filter_map(|(ordinal, participant)| {
+            Some((*ordinal, participant.server?.known().err()?.clone()))
+        })
         .collect();
     if !hidden.is_empty() {
         reasons.push(NoElectionReason::MayBePrimary(hidden));
@@ -175,7 +277,11 @@ fn obstacles(
     if histories.len() > 1 {
         reasons.push(NoElectionReason::Histories(histories));
     }
-    if all_read && candidates.values().all(|candidate| candidate.trust != Trust::Whole) {
+    if all_read
+        && candidates
+            .values()
+            .all(|candidate| candidate.trust != Trust::Whole)
+    {
         reasons.push(NoElectionReason::NoneComplete);
         return reasons;
     }
@@ -195,10 +301,17 @@ fn unread(candidates: &BTreeMap<Ordinal, Candidate>) -> BTreeMap<Ordinal, Why> {
         Trust::Unread(why) => Some(why.clone()),
         _ => None,
     };
-    candidates.iter().filter_map(|(ordinal, candidate)| Some((*ordinal, why(candidate)?))).collect()
+    candidates
+        .iter()
+        .filter_map(|(ordinal, candidate)| Some((*ordinal, why(candidate)?)))
+        .collect()
 }
 
-fn distrusted_ahead(candidates: &BTreeMap<Ordinal, Candidate>, best: Ordinal, seqno: u64) -> Option<NoElectionReason> {
+fn distrusted_ahead(
+    candidates: &BTreeMap<Ordinal, Candidate>,
+    best: Ordinal,
+    seqno: u64,
+) -> Option<NoElectionReason> {
     let ahead: BTreeMap<Ordinal, u64> = candidates
         .iter()
         .filter(|(_, candidate)| candidate.counts())
@@ -206,12 +319,19 @@ fn distrusted_ahead(candidates: &BTreeMap<Ordinal, Candidate>, best: Ordinal, se
         .filter(|(_, other)| *other > seqno)
         .collect();
     let to = ahead.values().copied().max()?;
-    Some(NoElectionReason::DistrustedAhead { ordinals: ahead.into_keys().collect(), best, from: seqno + 1, to })
+    Some(NoElectionReason::DistrustedAhead {
+        ordinals: ahead.into_keys().collect(),
+        best,
+        from: seqno + 1,
+        to,
+    })
 }
 
 /// Among equals: first those that shut down gracefully, then the one that left last, then the lowest ordinal.
 fn preference(ordinal: Ordinal, candidate: &Candidate) -> (bool, bool, Ordinal) {
-    let clean = candidate.at().is_some_and(|at| at.from == PositionSource::Grastate);
+    let clean = candidate
+        .at()
+        .is_some_and(|at| at.from == PositionSource::Grastate);
     (!clean, !candidate.safe_to_bootstrap, ordinal)
 }
 
@@ -233,12 +353,21 @@ impl Election {
     /// or an empty directory (safety A4).
     #[must_use]
     pub fn to_recover(&self) -> BTreeSet<Ordinal> {
-        let ElectionOutcome::Refused(reasons) = &self.outcome else { return BTreeSet::new() };
+        let ElectionOutcome::Refused(reasons) = &self.outcome else {
+            return BTreeSet::new();
+        };
         let hidden = reasons.iter().find_map(|reason| match reason {
             NoElectionReason::PositionUnknown(ordinals) => Some(ordinals),
             _ => None,
         });
-        let to_try = |ordinal: &&Ordinal| self.candidates[*ordinal].is_at_rest && !self.candidates[*ordinal].recovery_tried;
-        hidden.into_iter().flatten().filter(to_try).copied().collect()
+        let to_try = |ordinal: &&Ordinal| {
+            self.candidates[*ordinal].is_at_rest && !self.candidates[*ordinal].recovery_tried
+        };
+        hidden
+            .into_iter()
+            .flatten()
+            .filter(to_try)
+            .copied()
+            .collect()
     }
 }

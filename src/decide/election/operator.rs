@@ -27,27 +27,51 @@ pub(super) fn choice(
     participants: &Participants<'_>,
     recovered: &BTreeMap<Ordinal, Recovered>,
 ) -> OperatorChoice {
-    let forced = seen.objects.manager.view().and_then(|view| view.spec.force_bootstrap_in.as_deref());
+    let forced = seen
+        .objects
+        .manager
+        .view()
+        .and_then(|view| view.spec.force_bootstrap_in.as_deref());
     if let Some(ordinal) = forced.and_then(|pod| Ordinal::of_pod(&seen.target.name, pod)) {
         return OperatorChoice::Forced(ordinal);
     }
     let states: BTreeMap<Ordinal, &Grastate> = participants
         .iter()
-        .filter_map(|(ordinal, participant)| Some((*ordinal, participant.files.ok()?.grastate.parsed()?)))
+        .filter_map(|(ordinal, participant)| {
+            Some((*ordinal, participant.files.ok()?.grastate.parsed()?))
+        })
         .collect();
-    if let Some((ordinal, _)) = states.iter().find(|(_, state)| state.safe_to_bootstrap == Some(true)) {
+    if let Some((ordinal, _)) = states
+        .iter()
+        .find(|(_, state)| state.safe_to_bootstrap == Some(true))
+    {
         return OperatorChoice::BySafe(*ordinal);
     }
     let helper = |ordinal: &Ordinal| {
-        let recovered = recovered.get(ordinal).filter(|recovered| recovered.by == RecoveredBy::Helper)?;
+        let recovered = recovered
+            .get(ordinal)
+            .filter(|recovered| recovered.by == RecoveredBy::Helper)?;
         recovered.position.known().ok()
     };
-    let seqno = |ordinal: &Ordinal| states.get(ordinal).and_then(|state| state.seqno).or_else(|| helper(ordinal)?.seqno);
+    let seqno = |ordinal: &Ordinal| {
+        states
+            .get(ordinal)
+            .and_then(|state| state.seqno)
+            .or_else(|| helper(ordinal)?.seqno)
+    };
     // Members without a position in their database are skipped.
-    let skipped = |ordinal: &Ordinal| helper(ordinal).is_some_and(|found| found.uuid.is_nil() && found.seqno.is_none());
-    let open: BTreeSet<Ordinal> =
-        participants.keys().filter(|ordinal| seqno(ordinal).is_none() && !skipped(ordinal)).copied().collect();
-    let best = participants.keys().filter_map(|ordinal| Some((seqno(ordinal)?, *ordinal))).max();
+    let skipped = |ordinal: &Ordinal| {
+        helper(ordinal).is_some_and(|found| found.uuid.is_nil() && found.seqno.is_none())
+    };
+    let open: BTreeSet<Ordinal> = participants
+        .keys()
+        .filter(|ordinal| seqno(ordinal).is_none() && !skipped(ordinal))
+        .copied()
+        .collect();
+    let best = participants
+        .keys()
+        .filter_map(|ordinal| Some((seqno(ordinal)?, *ordinal)))
+        .max();
     match best {
         Some((seqno, ordinal)) if open.is_empty() => OperatorChoice::BySeqno { ordinal, seqno },
         _ => OperatorChoice::RecoversFirst(open),

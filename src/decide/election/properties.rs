@@ -35,27 +35,52 @@ struct Made {
 }
 
 fn made() -> impl Strategy<Value = Made> {
-    let files = (prop_oneof![8 => Just(1u8), 1 => Just(2), 1 => Just(0)], 0..6u64, any::<bool>(), any::<bool>());
-    let marks = (prop::bool::weighted(0.3), prop::bool::weighted(0.3), prop_oneof![9 => Just(0u8), 1 => 1..4u8]);
-    let rare = (prop::bool::weighted(0.1), prop::bool::weighted(0.95), prop::bool::weighted(0.95), prop::bool::weighted(0.1));
-    (files, marks, rare, prop_oneof![2 => Just(0u8), 4 => Just(1), 1 => Just(2), 1 => Just(3)]).prop_map(
-        |((history, seqno, saved, safe), (gvwstate, stale, grastate), (markers, initialised, readable, running), recovered)| {
-            Made {
-                history,
-                seqno,
-                saved,
-                stale: stale && gvwstate,
-                gvwstate,
-                safe,
-                grastate,
-                markers,
-                initialised,
-                readable,
-                running,
-                recovered,
-            }
-        },
+    let files = (
+        prop_oneof![8 => Just(1u8), 1 => Just(2), 1 => Just(0)],
+        0..6u64,
+        any::<bool>(),
+        any::<bool>(),
+    );
+    let marks = (
+        prop::bool::weighted(0.3),
+        prop::bool::weighted(0.3),
+        prop_oneof![9 => Just(0u8), 1 => 1..4u8],
+    );
+    let rare = (
+        prop::bool::weighted(0.1),
+        prop::bool::weighted(0.95),
+        prop::bool::weighted(0.95),
+        prop::bool::weighted(0.1),
+    );
+    (
+        files,
+        marks,
+        rare,
+        prop_oneof![2 => Just(0u8), 4 => Just(1), 1 => Just(2), 1 => Just(3)],
     )
+        .prop_map(
+            |(
+                (history, seqno, saved, safe),
+                (gvwstate, stale, grastate),
+                (markers, initialised, readable, running),
+                recovered,
+            )| {
+                Made {
+                    history,
+                    seqno,
+                    saved,
+                    stale: stale && gvwstate,
+                    gvwstate,
+                    safe,
+                    grastate,
+                    markers,
+                    initialised,
+                    readable,
+                    running,
+                    recovered,
+                }
+            },
+        )
 }
 
 fn history(number: u8) -> Uuid {
@@ -77,7 +102,11 @@ impl Made {
     }
 
     fn grastate(&self) -> StateFile<crate::model::grastate::Grastate> {
-        let seqno = if self.stale { Some(self.seqno.saturating_sub(1)) } else { self.saved.then_some(self.seqno) };
+        let seqno = if self.stale {
+            Some(self.seqno.saturating_sub(1))
+        } else {
+            self.saved.then_some(self.seqno)
+        };
         let text = format!(
             "uuid: {}\nseqno: {}\nsafe_to_bootstrap: {}\n",
             self.uuid(),
@@ -98,7 +127,11 @@ impl Made {
 fn world(made: &[Made]) -> (Snapshot, BTreeMap<Ordinal, Recovered>) {
     // Parsing the recorded servers again for each case would take most of the time.
     static BASE: LazyLock<(Snapshot, Disk)> = LazyLock::new(|| {
-        let running = healthy_galera().members[&Ordinal(0)].files.known().unwrap().clone();
+        let running = healthy_galera().members[&Ordinal(0)]
+            .files
+            .known()
+            .unwrap()
+            .clone();
         (snapshot((0..5).map(server)), running)
     });
     let (mut seen, running) = BASE.clone();
@@ -118,16 +151,38 @@ fn world(made: &[Made]) -> (Snapshot, BTreeMap<Ordinal, Recovered>) {
         if !made.gvwstate {
             disk.gvwstate = StateFile::Absent;
         }
-        disk.transfer_markers = if made.markers { vec!["sst_in_progress".to_owned()] } else { Vec::new() };
+        disk.transfer_markers = if made.markers {
+            vec!["sst_in_progress".to_owned()]
+        } else {
+            Vec::new()
+        };
         disk.initialised = made.initialised;
-        disk.process =
-            if made.running { ServerProcess::Running { pid: 1, state: 'S', listening: vec![4567] } } else { ServerProcess::None };
-        member.files = if made.readable { Fact::Known(disk) } else { Fact::Unknown(why) };
-        let position = Position { uuid: made.uuid(), seqno: Some(made.seqno), gtid: None };
+        disk.process = if made.running {
+            ServerProcess::Running {
+                pid: 1,
+                state: 'S',
+                listening: vec![4567],
+            }
+        } else {
+            ServerProcess::None
+        };
+        member.files = if made.readable {
+            Fact::Known(disk)
+        } else {
+            Fact::Unknown(why)
+        };
+        let position = Position {
+            uuid: made.uuid(),
+            seqno: Some(made.seqno),
+            gtid: None,
+        };
         let told = match made.recovered {
             1 => Some((RecoveredBy::Helper, Fact::Known(position))),
             2 => Some((RecoveredBy::StartLog, Fact::Known(position))),
-            3 => Some((RecoveredBy::Helper, Fact::Unknown(Why::Failed("it failed".to_owned())))),
+            3 => Some((
+                RecoveredBy::Helper,
+                Fact::Unknown(Why::Failed("it failed".to_owned())),
+            )),
             _ => None,
         };
         if let Some((by, position)) = told {

@@ -22,8 +22,17 @@ pub const DRILL: &str = "/kubectl-mariadb/server";
 const ACCOUNT: &str = "kubectl-mariadb";
 
 /// The beginnings of the options of a server that describe its data.
-const FILE_OPTIONS: [&str; 9] =
-    ["--relay", "--character", "--collation", "--innodb", "--aria", "--plugin", "--file", "--log", "--lower"];
+const FILE_OPTIONS: [&str; 9] = [
+    "--relay",
+    "--character",
+    "--collation",
+    "--innodb",
+    "--aria",
+    "--plugin",
+    "--file",
+    "--log",
+    "--lower",
+];
 
 /// Where a temporary server has its files.
 pub enum DrillVolume {
@@ -37,17 +46,25 @@ pub enum DrillVolume {
 /// The requested size in the spec of a PVC.
 #[must_use]
 pub fn claim_size(spec: &Value) -> Option<u64> {
-    spec["resources"]["requests"]["storage"].as_str()?.parse::<Quantity>().ok()?.bytes.try_into().ok()
+    spec["resources"]["requests"]["storage"]
+        .as_str()?
+        .parse::<Quantity>()
+        .ok()?
+        .bytes
+        .try_into()
+        .ok()
 }
 
 /// The spec of a new PVC like one with `spec`. `snapshot`: the name and the size of a VolumeSnapshot for its contents.
 #[must_use]
 pub fn claim_like(spec: &Value, snapshot: Option<(&str, u64)>) -> Value {
-    let fields =
-        ["accessModes", "resources", "storageClassName", "volumeMode"].into_iter().filter(|field| !spec[field].is_null());
+    let fields = ["accessModes", "resources", "storageClassName", "volumeMode"]
+        .into_iter()
+        .filter(|field| !spec[field].is_null());
     let mut new: Value = fields.map(|field| (field, spec[field].clone())).collect();
     if let Some((name, size)) = snapshot {
-        new["dataSource"] = json!({"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": name});
+        new["dataSource"] =
+            json!({"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": name});
         if claim_size(spec) < Some(size) {
             new["resources"] = json!({"requests": {"storage": size.to_string()}});
         }
@@ -62,7 +79,13 @@ impl Template<'_> {
     /// Why it cannot be made, as one sentence.
     pub fn store(&self, mark: &str, claim: &str, writes: bool) -> Result<Helper, String> {
         let (volume, mount) = mounted(claim, writes);
-        let mut helper = self.standing((HelperKind::Store, mark), None, &[mount], &[volume], !writes)?;
+        let mut helper = self.standing(
+            (HelperKind::Store, mark),
+            None,
+            &[mount],
+            &[volume],
+            !writes,
+        )?;
         helper.claims = vec![(claim.to_owned(), writes)];
         self.with_room(helper)
     }
@@ -71,11 +94,25 @@ impl Template<'_> {
     ///
     /// # Errors
     /// Why it cannot be made, as one sentence.
-    pub fn archiver(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str, claim: &str) -> Result<Helper, String> {
-        let mut helper = self.changer(ordinal, HelperKind::Store, pod, datadir, &json!(["sh", "-c", STAND, "stand", BACKUPS]))?;
+    pub fn archiver(
+        &self,
+        ordinal: Ordinal,
+        pod: Option<&Pod>,
+        datadir: &str,
+        claim: &str,
+    ) -> Result<Helper, String> {
+        let mut helper = self.changer(
+            ordinal,
+            HelperKind::Store,
+            pod,
+            datadir,
+            &json!(["sh", "-c", STAND, "stand", BACKUPS]),
+        )?;
         let (volume, mount) = mounted(claim, true);
         for (path, more) in [("/volumes", volume), ("/containers/0/volumeMounts", mount)] {
-            let list = helper.job["spec"]["template"]["spec"].pointer_mut(path).and_then(Value::as_array_mut);
+            let list = helper.job["spec"]["template"]["spec"]
+                .pointer_mut(path)
+                .and_then(Value::as_array_mut);
             list.ok_or("its pod has no volumes")?.push(more);
         }
         helper.claims.push((claim.to_owned(), true));
@@ -86,13 +123,26 @@ impl Template<'_> {
     ///
     /// # Errors
     /// Why it cannot be made, as one sentence.
-    pub fn drill(&self, mark: &str, volume: &DrillVolume, claim: Option<&str>, image: Option<&str>) -> Result<Helper, String> {
+    pub fn drill(
+        &self,
+        mark: &str,
+        volume: &DrillVolume,
+        claim: Option<&str>,
+        image: Option<&str>,
+    ) -> Result<Helper, String> {
         let volume = match volume {
             DrillVolume::Node => json!({"name": "server", "emptyDir": {}}),
-            DrillVolume::Ephemeral(spec) => json!({"name": "server", "ephemeral": {"volumeClaimTemplate": {"spec": spec}}}),
-            DrillVolume::Claim(name) => json!({"name": "server", "persistentVolumeClaim": {"claimName": name}}),
+            DrillVolume::Ephemeral(spec) => {
+                json!({"name": "server", "ephemeral": {"volumeClaimTemplate": {"spec": spec}}})
+            }
+            DrillVolume::Claim(name) => {
+                json!({"name": "server", "persistentVolumeClaim": {"claimName": name}})
+            }
         };
-        let (mut volumes, mut mounts) = (vec![volume], vec![json!({"name": "server", "mountPath": DRILL})]);
+        let (mut volumes, mut mounts) = (
+            vec![volume],
+            vec![json!({"name": "server", "mountPath": DRILL})],
+        );
         // A server needs the keys of an encrypted database.
         for (mount, volume) in self.configuration() {
             let mut volume = volume.clone();
@@ -108,14 +158,21 @@ impl Template<'_> {
             volumes.push(volume);
             mounts.push(mount);
         }
-        let mut helper = self.standing((HelperKind::Drill, mark), image, &mounts, &volumes, false)?;
-        helper.claims = claim.map(|claim| (claim.to_owned(), false)).into_iter().collect();
+        let mut helper =
+            self.standing((HelperKind::Drill, mark), image, &mounts, &volumes, false)?;
+        helper.claims = claim
+            .map(|claim| (claim.to_owned(), false))
+            .into_iter()
+            .collect();
         let database = self.database()?;
-        let words =
-            list(&database["command"]).chain(list(&database["args"])).filter_map(Value::as_str).flat_map(str::split_whitespace);
-        let options: Vec<&str> = words.filter(|word| FILE_OPTIONS.iter().any(|start| word.starts_with(start))).collect();
-        helper.job["spec"]["template"]["spec"]["containers"][0]["env"] =
-            json!([{"name": "MARIADB_ROOT_USER", "value": ACCOUNT}, {"name": "SERVER_OPTIONS", "value": options.join("\n")}]);
+        let words = list(&database["command"])
+            .chain(list(&database["args"]))
+            .filter_map(Value::as_str)
+            .flat_map(str::split_whitespace);
+        let options: Vec<&str> = words
+            .filter(|word| FILE_OPTIONS.iter().any(|start| word.starts_with(start)))
+            .collect();
+        helper.job["spec"]["template"]["spec"]["containers"][0]["env"] = json!([{"name": "MARIADB_ROOT_USER", "value": ACCOUNT}, {"name": "SERVER_OPTIONS", "value": options.join("\n")}]);
         self.with_room(helper)
     }
 
@@ -145,7 +202,13 @@ impl Template<'_> {
         let database = self.database()?;
         let image = image.map_or_else(|| self.image(database, None), str::to_owned);
         let command = json!(["sh", "-c", STAND, "stand", BACKUPS]);
-        let container = small(database, &image, &command, mounts.iter().collect(), read_only);
+        let container = small(
+            database,
+            &image,
+            &command,
+            mounts.iter().collect(),
+            read_only,
+        );
         let mut spec = self.pod_spec(None);
         spec["containers"] = json!([container]);
         spec["volumes"] = json!(volumes);
@@ -159,5 +222,8 @@ impl Template<'_> {
 /// The volume of a PVC with backups, and its mount.
 fn mounted(claim: &str, writes: bool) -> (Value, Value) {
     let volume = json!({"name": "kubectl-mariadb-backups", "persistentVolumeClaim": {"claimName": claim, "readOnly": !writes}});
-    (volume, json!({"name": "kubectl-mariadb-backups", "mountPath": BACKUPS}))
+    (
+        volume,
+        json!({"name": "kubectl-mariadb-backups", "mountPath": BACKUPS}),
+    )
 }

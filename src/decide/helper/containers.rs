@@ -9,7 +9,13 @@ use super::variables::list;
 const RECOVER: &str = include_str!("recover.sh");
 
 /// A small container with the PVCs and the user of the database container.
-pub(super) fn small(database: &Value, image: &str, command: &Value, mounts: Vec<&Value>, read_only: bool) -> Value {
+pub(super) fn small(
+    database: &Value,
+    image: &str,
+    command: &Value,
+    mounts: Vec<&Value>,
+    read_only: bool,
+) -> Value {
     let mounted = |mount: &Value| {
         let mut mount = mount.clone();
         mount["readOnly"] = json!(read_only);
@@ -32,20 +38,39 @@ pub(super) fn recoverer(database: &Value, image: &str, datadir: &str) -> Value {
         "name": CONTAINER, "image": image, "imagePullPolicy": "IfNotPresent",
         "command": ["sh", "-c", RECOVER, "recover", datadir],
     });
-    for field in ["env", "envFrom", "volumeMounts", "resources", "securityContext", "workingDir", "volumeDevices"] {
+    for field in [
+        "env",
+        "envFrom",
+        "volumeMounts",
+        "resources",
+        "securityContext",
+        "workingDir",
+        "volumeDevices",
+    ] {
         if !database[field].is_null() {
             container[field] = database[field].clone();
         }
     }
     // A PVC that is mounted there holds configuration, such as that of mariadb-operator: the server only reads it.
-    for mount in container["volumeMounts"].as_array_mut().into_iter().flatten() {
-        if mount["mountPath"].as_str().is_some_and(|path| path.starts_with("/etc/")) {
+    for mount in container["volumeMounts"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+    {
+        if mount["mountPath"]
+            .as_str()
+            .is_some_and(|path| path.starts_with("/etc/"))
+        {
             mount["readOnly"] = json!(true);
         }
     }
-    let options = list(&database["command"]).chain(list(&database["args"])).filter_map(Value::as_str);
+    let options = list(&database["command"])
+        .chain(list(&database["args"]))
+        .filter_map(Value::as_str);
     // Options of the server itself, without a bootstrap switch.
-    let own = options.filter(|word| word.starts_with("--") && !word.replace('_', "-").starts_with("--wsrep-new-cluster"));
+    let own = options.filter(|word| {
+        word.starts_with("--") && !word.replace('_', "-").starts_with("--wsrep-new-cluster")
+    });
     let words: Vec<Value> = own.map(|word| json!(word)).collect();
     if let Some(command) = container["command"].as_array_mut() {
         command.extend(words);

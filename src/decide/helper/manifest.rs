@@ -56,16 +56,42 @@ impl Template<'_> {
     ///
     /// # Errors
     /// Why it cannot be made, as one sentence.
-    pub fn helper(&self, ordinal: Ordinal, kind: HelperKind, pod: Option<&Pod>, datadir: Option<&str>) -> Result<Helper, String> {
+    pub fn helper(
+        &self,
+        ordinal: Ordinal,
+        kind: HelperKind,
+        pod: Option<&Pod>,
+        datadir: Option<&str>,
+    ) -> Result<Helper, String> {
         let database = self.database()?;
         let image = self.image(database, pod);
         if kind == HelperKind::Recover {
-            let datadir = datadir.ok_or("its data directory was not found, and recovery would use another one")?;
+            let datadir = datadir
+                .ok_or("its data directory was not found, and recovery would use another one")?;
             let initial = self.initial(database, data_volume(database, datadir));
-            return self.assembled(ordinal, kind, pod, &image, recoverer(database, &image, datadir), &initial);
+            return self.assembled(
+                ordinal,
+                kind,
+                pod,
+                &image,
+                recoverer(database, &image, datadir),
+                &initial,
+            );
         }
-        let command = json!(["sh", "-c", WAIT, "sh", kind.lifetime().as_secs().to_string()]);
-        let container = small(database, &image, &command, self.claimed(ordinal, kind, database), true);
+        let command = json!([
+            "sh",
+            "-c",
+            WAIT,
+            "sh",
+            kind.lifetime().as_secs().to_string()
+        ]);
+        let container = small(
+            database,
+            &image,
+            &command,
+            self.claimed(ordinal, kind, database),
+            true,
+        );
         self.assembled(ordinal, kind, pod, &image, container, &[])
     }
 
@@ -73,9 +99,24 @@ impl Template<'_> {
     ///
     /// # Errors
     /// Why it cannot be made, as one sentence.
-    pub fn writer(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str, change: &StateChange) -> Result<Helper, String> {
-        let text = |state: &Option<Grastate>| state.as_ref().map(ToString::to_string).unwrap_or_default();
-        let command = json!(["sh", "-c", WRITE, "write", datadir, text(&change.before), text(&change.after)]);
+    pub fn writer(
+        &self,
+        ordinal: Ordinal,
+        pod: Option<&Pod>,
+        datadir: &str,
+        change: &StateChange,
+    ) -> Result<Helper, String> {
+        let text =
+            |state: &Option<Grastate>| state.as_ref().map(ToString::to_string).unwrap_or_default();
+        let command = json!([
+            "sh",
+            "-c",
+            WRITE,
+            "write",
+            datadir,
+            text(&change.before),
+            text(&change.after)
+        ]);
         self.changer(ordinal, HelperKind::Write, pod, datadir, &command)
     }
 
@@ -84,7 +125,9 @@ impl Template<'_> {
     /// # Errors
     /// Why it cannot be made, as one sentence.
     pub fn former(&self, ordinal: Ordinal, datadir: &str, member: Uuid) -> Result<Helper, String> {
-        let view = format!("my_uuid: {member}\n#vwbeg\nview_id: 3 {member} 100\nbootstrap: 0\nmember: {member} 0\n#vwend");
+        let view = format!(
+            "my_uuid: {member}\n#vwbeg\nview_id: 3 {member} 100\nbootstrap: 0\nmember: {member} 0\n#vwend"
+        );
         let command = json!(["sh", "-c", FORM, "form", datadir, view]);
         self.changer(ordinal, HelperKind::Write, None, datadir, &command)
     }
@@ -93,8 +136,20 @@ impl Template<'_> {
     ///
     /// # Errors
     /// Why it cannot be made, as one sentence.
-    pub fn resetter(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str) -> Result<Helper, String> {
-        let command = json!(["sh", "-c", RESET, "reset", datadir, Grastate::distrusted().to_string()]);
+    pub fn resetter(
+        &self,
+        ordinal: Ordinal,
+        pod: Option<&Pod>,
+        datadir: &str,
+    ) -> Result<Helper, String> {
+        let command = json!([
+            "sh",
+            "-c",
+            RESET,
+            "reset",
+            datadir,
+            Grastate::distrusted().to_string()
+        ]);
         self.changer(ordinal, HelperKind::Reset, pod, datadir, &command)
     }
 
@@ -103,9 +158,15 @@ impl Template<'_> {
     /// # Errors
     /// Why it cannot be made, as one sentence.
     pub fn trier(&self, image: &str, provider: Option<&str>) -> Result<Helper, String> {
-        let (database, kind, ordinal) = (self.database()?, HelperKind::Try, Ordinal(self.set.start));
-        let mut container =
-            small(database, image, &json!(["sh", "-c", TRY, "try", provider.unwrap_or_default()]), Vec::new(), true);
+        let (database, kind, ordinal) =
+            (self.database()?, HelperKind::Try, Ordinal(self.set.start));
+        let mut container = small(
+            database,
+            image,
+            &json!(["sh", "-c", TRY, "try", provider.unwrap_or_default()]),
+            Vec::new(),
+            true,
+        );
         if !database["imagePullPolicy"].is_null() {
             container["imagePullPolicy"] = database["imagePullPolicy"].clone();
         }
@@ -115,14 +176,33 @@ impl Template<'_> {
     }
 
     /// A helper that mounts no PVC, from the complete `spec` of a pod.
-    pub(super) fn unclaimed(&self, ordinal: Ordinal, kind: HelperKind, image: &str, spec: &Value) -> Helper {
+    pub(super) fn unclaimed(
+        &self,
+        ordinal: Ordinal,
+        kind: HelperKind,
+        image: &str,
+        spec: &Value,
+    ) -> Helper {
         let mut spec = spec.clone();
         spec["activeDeadlineSeconds"] = json!(kind.lifetime().as_secs());
         let name = helper_name(&self.set.name, ordinal, kind);
         let containers = list(&spec["containers"]).chain(list(&spec["initContainers"]));
-        let containers = containers.filter_map(|one| one["name"].as_str()).map(str::to_owned).collect();
+        let containers = containers
+            .filter_map(|one| one["name"].as_str())
+            .map(str::to_owned)
+            .collect();
         let (job, image) = (self.job(&name, kind, &spec), image.to_owned());
-        Helper { job, name, ordinal, kind, claims: Vec::new(), node: None, mounts: Vec::new(), image, containers }
+        Helper {
+            job,
+            name,
+            ordinal,
+            kind,
+            claims: Vec::new(),
+            node: None,
+            mounts: Vec::new(),
+            image,
+            containers,
+        }
     }
 
     pub(super) fn changer(
@@ -135,10 +215,21 @@ impl Template<'_> {
     ) -> Result<Helper, String> {
         let database = self.database()?;
         let image = self.image(database, pod);
-        let on_data = |mount: &&Value| mount["mountPath"].as_str().is_some_and(|path| is_under(datadir, path));
-        let data = self.claimed(ordinal, kind, database).into_iter().filter(on_data);
+        let on_data = |mount: &&Value| {
+            mount["mountPath"]
+                .as_str()
+                .is_some_and(|path| is_under(datadir, path))
+        };
+        let data = self
+            .claimed(ordinal, kind, database)
+            .into_iter()
+            .filter(on_data);
         // The keys of an encrypted database are needed to prepare a copy of it.
-        let keys = self.configuration().into_iter().filter(|_| kind == HelperKind::Seed).map(|(mount, _)| mount);
+        let keys = self
+            .configuration()
+            .into_iter()
+            .filter(|_| kind == HelperKind::Seed)
+            .map(|(mount, _)| mount);
         let mounts = data.chain(keys).collect();
         let container = small(database, &image, command, mounts, false);
         self.assembled(ordinal, kind, pod, &image, container, &[])
@@ -146,23 +237,50 @@ impl Template<'_> {
 
     pub(super) fn database(&self) -> Result<&Value, String> {
         let name = self.set.layout.container.as_str();
-        let database = list(&self.template["spec"]["containers"]).find(|container| container["name"] == name);
+        let database =
+            list(&self.template["spec"]["containers"]).find(|container| container["name"] == name);
         database.ok_or_else(|| format!("the pod template has no container {name}"))
     }
 
     /// The files that Kubernetes mounts in the database container from objects: configuration, certificates and keys.
     pub(super) fn configuration(&self) -> Vec<(&Value, &Value)> {
-        let is_one = |volume: &&Value| ["configMap", "secret", "projected"].iter().any(|kind| !volume[*kind].is_null());
-        let volumes: Vec<&Value> = list(&self.template["spec"]["volumes"]).filter(is_one).collect();
-        let with_volume = |mount: &'_ Value| volumes.iter().find(|volume| volume["name"] == mount["name"]).copied();
-        let mounts = self.database().ok().into_iter().flat_map(|database| list(&database["volumeMounts"]));
-        mounts.filter_map(|mount| Some((mount, with_volume(mount)?))).collect()
+        let is_one = |volume: &&Value| {
+            ["configMap", "secret", "projected"]
+                .iter()
+                .any(|kind| !volume[*kind].is_null())
+        };
+        let volumes: Vec<&Value> = list(&self.template["spec"]["volumes"])
+            .filter(is_one)
+            .collect();
+        let with_volume = |mount: &'_ Value| {
+            volumes
+                .iter()
+                .find(|volume| volume["name"] == mount["name"])
+                .copied()
+        };
+        let mounts = self
+            .database()
+            .ok()
+            .into_iter()
+            .flat_map(|database| list(&database["volumeMounts"]));
+        mounts
+            .filter_map(|mount| Some((mount, with_volume(mount)?)))
+            .collect()
     }
 
     /// Mounts of the database container that are on PVCs.
-    fn claimed<'a>(&self, ordinal: Ordinal, kind: HelperKind, database: &'a Value) -> Vec<&'a Value> {
+    fn claimed<'a>(
+        &self,
+        ordinal: Ordinal,
+        kind: HelperKind,
+        database: &'a Value,
+    ) -> Vec<&'a Value> {
         let volumes = self.volumes(ordinal, kind);
-        let on_claim = |mount: &&Value| volumes.iter().any(|volume| volume["name"] == mount["name"] && is_claim(volume));
+        let on_claim = |mount: &&Value| {
+            volumes
+                .iter()
+                .any(|volume| volume["name"] == mount["name"] && is_claim(volume))
+        };
         list(&database["volumeMounts"]).filter(on_claim).collect()
     }
 
@@ -191,7 +309,11 @@ impl Template<'_> {
             })
             .collect();
         let claimed = self.claimed(ordinal, kind, database);
-        let mounts: Vec<String> = claimed.iter().filter_map(|mount| mount["mountPath"].as_str()).map(str::to_owned).collect();
+        let mounts: Vec<String> = claimed
+            .iter()
+            .filter_map(|mount| mount["mountPath"].as_str())
+            .map(str::to_owned)
+            .collect();
         let mut volumes = self.volumes(ordinal, kind);
         volumes.push(json!({"name": SCRATCH, "emptyDir": {}}));
         if mounts.is_empty() {
@@ -203,15 +325,31 @@ impl Template<'_> {
             .flat_map(|container| list(&container["volumeMounts"]))
             .filter_map(|mount| mount["name"].as_str())
             .collect();
-        let volumes: Vec<Value> =
-            volumes.into_iter().filter(|volume| volume["name"].as_str().is_some_and(|name| used.contains(&name))).collect();
-        let claims = volumes.iter().filter_map(|volume| Some((volume["persistentVolumeClaim"]["claimName"].as_str()?, volume)));
-        let claims = claims.map(|(claim, volume)| (claim.to_owned(), is_written(&container, volume))).collect();
+        let volumes: Vec<Value> = volumes
+            .into_iter()
+            .filter(|volume| {
+                volume["name"]
+                    .as_str()
+                    .is_some_and(|name| used.contains(&name))
+            })
+            .collect();
+        let claims = volumes.iter().filter_map(|volume| {
+            Some((
+                volume["persistentVolumeClaim"]["claimName"].as_str()?,
+                volume,
+            ))
+        });
+        let claims = claims
+            .map(|(claim, volume)| (claim.to_owned(), is_written(&container, volume)))
+            .collect();
         if kind == HelperKind::Recover {
             // Start scripts read the ordinal from it.
             spec["hostname"] = json!(own);
         }
-        let containers = std::iter::once(&container).chain(&initial).filter_map(|one| one["name"].as_str()).map(str::to_owned);
+        let containers = std::iter::once(&container)
+            .chain(&initial)
+            .filter_map(|one| one["name"].as_str())
+            .map(str::to_owned);
         let containers = containers.collect();
         spec["containers"] = json!([container]);
         spec["initContainers"] = json!(initial);
@@ -220,7 +358,17 @@ impl Template<'_> {
         let name = helper_name(&self.set.name, ordinal, kind);
         let node = pod.and_then(|pod| pod.node.clone());
         let image = image.to_owned();
-        Ok(Helper { job: self.job(&name, kind, &spec), name, ordinal, kind, claims, node, mounts, image, containers })
+        Ok(Helper {
+            job: self.job(&name, kind, &spec),
+            name,
+            ordinal,
+            kind,
+            claims,
+            node,
+            mounts,
+            image,
+            containers,
+        })
     }
 
     fn job(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
@@ -279,8 +427,7 @@ impl Template<'_> {
         if let Some(node) = node {
             // By affinity, and not by `nodeName`, which bypasses the scheduler and so limits and taints (safety C2).
             let here = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
-            spec["affinity"] =
-                json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [here]}}});
+            spec["affinity"] = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [here]}}});
             if let Some(spec) = spec.as_object_mut() {
                 spec.remove("nodeSelector");
             }
@@ -292,11 +439,22 @@ impl Template<'_> {
 
     /// The image that the container of the ordinal actually ran, if its digest is known: a tag may mean another one by now.
     pub(super) fn image(&self, database: &Value, pod: Option<&Pod>) -> String {
-        let container = pod.and_then(|pod| pod.containers.iter().find(|container| container.name == self.set.layout.container));
-        let id = container.map(|container| container.image_id.trim_start_matches("docker-pullable://"));
+        let container = pod.and_then(|pod| {
+            pod.containers
+                .iter()
+                .find(|container| container.name == self.set.layout.container)
+        });
+        let id =
+            container.map(|container| container.image_id.trim_start_matches("docker-pullable://"));
         // A digest without a name is only known to one node, and cannot be pulled.
-        let by_digest = id.filter(|id| id.split_once("@sha256:").is_some_and(|(name, _)| !name.is_empty()));
-        by_digest.or(database["image"].as_str()).unwrap_or_default().to_owned()
+        let by_digest = id.filter(|id| {
+            id.split_once("@sha256:")
+                .is_some_and(|(name, _)| !name.is_empty())
+        });
+        by_digest
+            .or(database["image"].as_str())
+            .unwrap_or_default()
+            .to_owned()
     }
 
     /// The volumes of the pod of this ordinal. For a helper that only reads, PVCs are read-only.
@@ -306,15 +464,23 @@ impl Template<'_> {
             let claim = format!("{template}-{}", ordinal.pod(&self.set.name));
             json!({"name": template, "persistentVolumeClaim": {"claimName": claim, "readOnly": read_only}})
         });
-        let named = |volume: &&Value| !self.set.claim_templates.iter().any(|template| volume["name"] == template.as_str());
-        let of_pod = list(&self.template["spec"]["volumes"]).filter(named).map(|volume| {
-            let mut volume = volume.clone();
-            if is_claim(&volume) && read_only {
-                volume["persistentVolumeClaim"]["readOnly"] = json!(true);
-            }
-            without_token(&mut volume);
-            volume
-        });
+        let named = |volume: &&Value| {
+            !self
+                .set
+                .claim_templates
+                .iter()
+                .any(|template| volume["name"] == template.as_str())
+        };
+        let of_pod = list(&self.template["spec"]["volumes"])
+            .filter(named)
+            .map(|volume| {
+                let mut volume = volume.clone();
+                if is_claim(&volume) && read_only {
+                    volume["persistentVolumeClaim"]["readOnly"] = json!(true);
+                }
+                without_token(&mut volume);
+                volume
+            });
         of_template.chain(of_pod).collect()
     }
 
@@ -322,19 +488,35 @@ impl Template<'_> {
     /// configuration. They may write there, but to no PVC. Instead of the data (`data`: its volume) they get an empty directory:
     /// many change its owner, which must not fail, and must not happen to the data.
     pub(super) fn initial(&self, database: &Value, data: Option<&Value>) -> Vec<Value> {
-        let own: Vec<&Value> = list(&self.template["spec"]["volumes"]).filter(|volume| !volume["emptyDir"].is_null()).collect();
+        let own: Vec<&Value> = list(&self.template["spec"]["volumes"])
+            .filter(|volume| !volume["emptyDir"].is_null())
+            .collect();
         let shares = |container: &&Value, with: &Value| {
-            list(&container["volumeMounts"])
-                .any(|mount| own.iter().any(|volume| volume["name"] == mount["name"]) && mounts(with, &mount["name"]))
+            list(&container["volumeMounts"]).any(|mount| {
+                own.iter().any(|volume| volume["name"] == mount["name"])
+                    && mounts(with, &mount["name"])
+            })
         };
         list(&self.template["spec"]["initContainers"])
-            .filter(|container| container["restartPolicy"] != "Always" && shares(container, database))
+            .filter(|container| {
+                container["restartPolicy"] != "Always" && shares(container, database)
+            })
             .map(|container| {
                 let mut container = container.clone();
-                let claims = |name: &Value| self.set.claim_templates.iter().any(|template| name == template.as_str());
+                let claims = |name: &Value| {
+                    self.set
+                        .claim_templates
+                        .iter()
+                        .any(|template| name == template.as_str())
+                };
                 let volumes = &self.template["spec"]["volumes"];
-                for mount in container["volumeMounts"].as_array_mut().into_iter().flatten() {
-                    let named = list(volumes).any(|volume| volume["name"] == mount["name"] && is_claim(volume));
+                for mount in container["volumeMounts"]
+                    .as_array_mut()
+                    .into_iter()
+                    .flatten()
+                {
+                    let named = list(volumes)
+                        .any(|volume| volume["name"] == mount["name"] && is_claim(volume));
                     if data == Some(&mount["name"]) {
                         mount["name"] = json!(SCRATCH);
                     } else if named || claims(&mount["name"]) {
@@ -349,21 +531,29 @@ impl Template<'_> {
 
 /// The name of the volume that holds the data directory.
 pub(super) fn data_volume<'a>(database: &'a Value, datadir: &str) -> Option<&'a Value> {
-    let over =
-        list(&database["volumeMounts"]).filter(|mount| mount["mountPath"].as_str().is_some_and(|path| is_under(datadir, path)));
-    over.max_by_key(|mount| mount["mountPath"].as_str().map_or(0, str::len)).map(|mount| &mount["name"])
+    let over = list(&database["volumeMounts"]).filter(|mount| {
+        mount["mountPath"]
+            .as_str()
+            .is_some_and(|path| is_under(datadir, path))
+    });
+    over.max_by_key(|mount| mount["mountPath"].as_str().map_or(0, str::len))
+        .map(|mount| &mount["name"])
 }
 
 /// mariadb-operator mounts its token itself, whatever `automountServiceAccountToken` says.
 pub(super) fn without_token(volume: &mut Value) {
-    if let Some(sources) = volume.pointer_mut("/projected/sources").and_then(Value::as_array_mut) {
+    if let Some(sources) = volume
+        .pointer_mut("/projected/sources")
+        .and_then(Value::as_array_mut)
+    {
         sources.retain(|source| source["serviceAccountToken"].is_null());
     }
 }
 
 fn is_written(container: &Value, volume: &Value) -> bool {
     volume["persistentVolumeClaim"]["readOnly"] != json!(true)
-        && list(&container["volumeMounts"]).any(|mount| mount["name"] == volume["name"] && mount["readOnly"] != json!(true))
+        && list(&container["volumeMounts"])
+            .any(|mount| mount["name"] == volume["name"] && mount["readOnly"] != json!(true))
 }
 
 fn mounts(container: &Value, name: &Value) -> bool {
@@ -391,6 +581,10 @@ pub fn selector(set: &str) -> String {
 }
 
 fn shortened(set: &str) -> &str {
-    let end = set.char_indices().map(|(at, _)| at).nth(LONGEST_SET).unwrap_or(set.len());
+    let end = set
+        .char_indices()
+        .map(|(at, _)| at)
+        .nth(LONGEST_SET)
+        .unwrap_or(set.len());
     set[..end].trim_end_matches(['-', '.'])
 }

@@ -100,13 +100,19 @@ impl StateChange {
     /// The change of a reset, which replaces any state.
     #[must_use]
     pub fn reset() -> Self {
-        Self { before: None, after: Some(Grastate::distrusted()) }
+        Self {
+            before: None,
+            after: Some(Grastate::distrusted()),
+        }
     }
 
     /// The opposite change.
     #[must_use]
     pub fn reversed(&self) -> Self {
-        Self { before: self.after.clone(), after: self.before.clone() }
+        Self {
+            before: self.after.clone(),
+            after: self.before.clone(),
+        }
     }
 }
 
@@ -150,13 +156,16 @@ impl Helper {
 pub fn accepted(helper: &Helper, stored: &Value) -> Result<(), String> {
     let list = |field: &str| stored["spec"][field].as_array().into_iter().flatten();
     // An init container ends before the helper begins, unless it is a native sidecar.
-    let sidecars = list("initContainers").filter(|container| container["restartPolicy"] == "Always");
+    let sidecars =
+        list("initContainers").filter(|container| container["restartPolicy"] == "Always");
     let foreign = list("containers")
         .chain(sidecars)
         .filter_map(|container| container["name"].as_str())
         .find(|name| !helper.containers.iter().any(|own| own == name));
     if let Some(name) = foreign {
-        return Err(format!("an admission controller adds the container {name} to the helper pod, which would then never end"));
+        return Err(format!(
+            "an admission controller adds the container {name} to the helper pod, which would then never end"
+        ));
     }
     let read_only = |volume: &Value| {
         let claim = &volume["persistentVolumeClaim"];
@@ -173,9 +182,15 @@ pub fn accepted(helper: &Helper, stored: &Value) -> Result<(), String> {
 /// # Errors
 /// There is none, as one sentence.
 pub fn version(log: &str) -> Result<Version, String> {
-    let told = log.lines().find_map(|line| line.split_once(" Ver ")?.1.split_whitespace().next());
+    let told = log
+        .lines()
+        .find_map(|line| line.split_once(" Ver ")?.1.split_whitespace().next());
     let told = told.ok_or_else(|| {
-        let said = log.lines().map(str::trim).rfind(|line| !line.is_empty()).unwrap_or("nothing");
+        let said = log
+            .lines()
+            .map(str::trim)
+            .rfind(|line| !line.is_empty())
+            .unwrap_or("nothing");
         format!("no MariaDB server in the image prints its version; last output: {said}")
     })?;
     told.parse()
@@ -186,17 +201,29 @@ pub fn version(log: &str) -> Result<Version, String> {
 /// # Errors
 /// It does not, as one sentence.
 pub fn formed(log: &str) -> Result<(), String> {
-    if log.lines().any(|line| line.trim_end() == "kubectl-mariadb: gvwstate.dat: written") {
+    if log
+        .lines()
+        .any(|line| line.trim_end() == "kubectl-mariadb: gvwstate.dat: written")
+    {
         return Ok(());
     }
-    let refused = log.lines().rev().find_map(|line| line.split_once("kubectl-mariadb: refused: "));
-    Err(refused.map_or("the log of the helper pod does not say that it was written", |(_, why)| why.trim_end()).to_owned())
+    let refused = log
+        .lines()
+        .rev()
+        .find_map(|line| line.split_once("kubectl-mariadb: refused: "));
+    Err(refused
+        .map_or(
+            "the log of the helper pod does not say that it was written",
+            |(_, why)| why.trim_end(),
+        )
+        .to_owned())
 }
 
 /// The Galera library that a tried image does not have, by the log of its pod.
 #[must_use]
 pub fn missing_provider(log: &str) -> Option<&str> {
-    log.lines().find_map(|line| line.strip_prefix("kubectl-mariadb: missing: "))
+    log.lines()
+        .find_map(|line| line.strip_prefix("kubectl-mariadb: missing: "))
 }
 
 /// Whether the log of a writer confirms its `change`.
@@ -205,17 +232,30 @@ pub fn missing_provider(log: &str) -> Option<&str> {
 /// It was refused, or the file has other contents; as one sentence.
 pub fn written(log: &str, change: &StateChange) -> Result<(), String> {
     const SAYS: &str = "kubectl-mariadb: grastate.dat: ";
-    if let Some((_, why)) = log.lines().rev().find_map(|line| line.split_once("kubectl-mariadb: refused: ")) {
+    if let Some((_, why)) = log
+        .lines()
+        .rev()
+        .find_map(|line| line.split_once("kubectl-mariadb: refused: "))
+    {
         return Err(format!("it was refused: {}", why.trim_end()));
     }
     let Some((_, says)) = log.lines().rev().find_map(|line| line.split_once(SAYS)) else {
         return Err("it is unknown whether grastate.dat was written: the log of the helper pod does not say so".to_owned());
     };
     let wanted = change.after.as_ref().map(|state| {
-        let seqno = state.seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
-        let safe = state.safe_to_bootstrap.map(|safe| format!(" safe_to_bootstrap {}", u8::from(safe))).unwrap_or_default();
+        let seqno = state
+            .seqno
+            .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+        let safe = state
+            .safe_to_bootstrap
+            .map(|safe| format!(" safe_to_bootstrap {}", u8::from(safe)))
+            .unwrap_or_default();
         format!("uuid {} seqno {seqno}{safe}", state.uuid)
     });
     let says = says.trim_end();
-    if says == wanted.unwrap_or_default() { Ok(()) } else { Err(format!("grastate.dat now says `{says}`")) }
+    if says == wanted.unwrap_or_default() {
+        Ok(())
+    } else {
+        Err(format!("grastate.dat now says `{says}`"))
+    }
 }

@@ -19,13 +19,20 @@ pub struct HelperPlan {
 
 /// Ordinals whose files only a helper pod can read: they have no pod, or a container that does not run.
 pub fn unread(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
-    let unread = seen.members.iter().filter(|(_, member)| matches!(member.files, Fact::Unknown(Why::NotRunning(_))));
+    let unread = seen
+        .members
+        .iter()
+        .filter(|(_, member)| matches!(member.files, Fact::Unknown(Why::NotRunning(_))));
     unread.map(|(ordinal, _)| *ordinal)
 }
 
 /// A helper for every one of [`unread`]. `homes`: the only node that can mount a PVC, if that is known.
 #[must_use]
-pub fn inspections(seen: &Snapshot, template: Template<'_>, homes: &BTreeMap<String, Node>) -> HelperPlan {
+pub fn inspections(
+    seen: &Snapshot,
+    template: Template<'_>,
+    homes: &BTreeMap<String, Node>,
+) -> HelperPlan {
     plan(seen, template, HelperKind::Inspect, unread(seen), homes)
 }
 
@@ -37,13 +44,29 @@ pub fn inspections_of(
     ordinals: &[Ordinal],
     homes: &BTreeMap<String, Node>,
 ) -> HelperPlan {
-    plan(seen, template, HelperKind::Inspect, ordinals.iter().copied(), homes)
+    plan(
+        seen,
+        template,
+        HelperKind::Inspect,
+        ordinals.iter().copied(),
+        homes,
+    )
 }
 
 /// A helper for every one of `which`. Their files must be known.
 #[must_use]
-pub fn recoveries(seen: &Snapshot, template: Template<'_>, which: &BTreeSet<Ordinal>) -> HelperPlan {
-    plan(seen, template, HelperKind::Recover, which.iter().copied(), &BTreeMap::new())
+pub fn recoveries(
+    seen: &Snapshot,
+    template: Template<'_>,
+    which: &BTreeSet<Ordinal>,
+) -> HelperPlan {
+    plan(
+        seen,
+        template,
+        HelperKind::Recover,
+        which.iter().copied(),
+        &BTreeMap::new(),
+    )
 }
 
 fn plan(
@@ -56,9 +79,20 @@ fn plan(
     let mut plan = HelperPlan::default();
     for ordinal in ordinals {
         let member = seen.members.get(&ordinal);
-        let datadir = member.and_then(|member| member.files.known().ok()).map(|disk| disk.datadir.as_str());
-        let helper = obstacle(seen, ordinal, member, kind, homes)
-            .map_or_else(|| template.helper(ordinal, kind, member.and_then(|member| member.pod.as_ref()), datadir), Err);
+        let datadir = member
+            .and_then(|member| member.files.known().ok())
+            .map(|disk| disk.datadir.as_str());
+        let helper = obstacle(seen, ordinal, member, kind, homes).map_or_else(
+            || {
+                template.helper(
+                    ordinal,
+                    kind,
+                    member.and_then(|member| member.pod.as_ref()),
+                    datadir,
+                )
+            },
+            Err,
+        );
         match helper {
             Ok(helper) => plan.helpers.push(helper),
             Err(why) => drop(plan.impossible.insert(ordinal, why)),
@@ -78,7 +112,10 @@ pub fn taken(seen: &Snapshot, ordinal: Ordinal) -> Option<String> {
     let own: Vec<String> = seen.objects.stateful_set.claims_of(ordinal).collect();
     let mut claims = seen.objects.claims.known().ok()?.iter();
     let claim = claims.find(|claim| own.contains(&claim.name) && claim.is_for_one_pod())?;
-    Some(format!("only one pod can use the PVC {} (ReadWriteOncePod), and {} does", claim.name, pod.name))
+    Some(format!(
+        "only one pod can use the PVC {} (ReadWriteOncePod), and {} does",
+        claim.name, pod.name
+    ))
 }
 
 fn obstacle(
@@ -88,9 +125,12 @@ fn obstacle(
     kind: HelperKind,
     homes: &BTreeMap<String, Node>,
 ) -> Option<String> {
-    if let Some(member) = member.filter(|member| kind == HelperKind::Recover && runs(seen, member)) {
+    if let Some(member) = member.filter(|member| kind == HelperKind::Recover && runs(seen, member))
+    {
         let name = database(seen, member).map_or("mariadb", |container| container.name.as_str());
-        return Some(format!("container {name} runs: no position is recovered beside a server"));
+        return Some(format!(
+            "container {name} runs: no position is recovered beside a server"
+        ));
     }
     if let Some(why) = taken(seen, ordinal) {
         return Some(why);
@@ -104,8 +144,13 @@ fn obstacle(
             }
             Some(_) => {}
         }
-        if let Some((node, trouble)) = homes.get(&name).and_then(|node| Some((&node.name, trouble(&node.ready)?))) {
-            return Some(format!("the volume of {name} is on node {node}, which {trouble}"));
+        if let Some((node, trouble)) = homes
+            .get(&name)
+            .and_then(|node| Some((&node.name, trouble(&node.ready)?)))
+        {
+            return Some(format!(
+                "the volume of {name} is on node {node}, which {trouble}"
+            ));
         }
     }
     let node = member?.pod.as_ref()?.node.as_ref()?;

@@ -20,7 +20,11 @@ const LISTENS: u32 = 120;
 #[derive(Clone, Copy, Debug)]
 pub enum Renewal<'a> {
     /// Takes a copy from the pod at the address `from`, and stores it beside the old data.
-    Copy { from: &'a str, mark: &'a str, is_primary: bool },
+    Copy {
+        from: &'a str,
+        mark: &'a str,
+        is_primary: bool,
+    },
     /// Replaces the old data by the copy.
     Place { mark: &'a str },
     /// Deletes the copy.
@@ -38,8 +42,7 @@ impl Template<'_> {
         // others.
         let members = json!({"matchLabels": self.template["metadata"]["labels"]});
         let apart = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": members});
-        helper.job["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"] =
-            json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": apart}]});
+        helper.job["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"] = json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": apart}]});
         Ok(helper)
     }
 
@@ -47,11 +50,26 @@ impl Template<'_> {
     ///
     /// # Errors
     /// Why it cannot be made, as one sentence.
-    pub fn renewer(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str, task: Renewal<'_>) -> Result<Helper, String> {
+    pub fn renewer(
+        &self,
+        ordinal: Ordinal,
+        pod: Option<&Pod>,
+        datadir: &str,
+        task: Renewal<'_>,
+    ) -> Result<Helper, String> {
         match task {
-            Renewal::Copy { from, mark, is_primary } => {
+            Renewal::Copy {
+                from,
+                mark,
+                is_primary,
+            } => {
                 let donor = if is_primary { "primary" } else { "replica" };
-                self.taker(ordinal, pod, datadir, &["copy", &listens_to(from), mark, donor])
+                self.taker(
+                    ordinal,
+                    pod,
+                    datadir,
+                    &["copy", &listens_to(from), mark, donor],
+                )
             }
             Renewal::Place { mark } => self.changer(
                 ordinal,
@@ -60,19 +78,33 @@ impl Template<'_> {
                 datadir,
                 &json!(["sh", "-c", SEED, "seed", datadir, "place", "", mark]),
             ),
-            Renewal::Discard => {
-                self.changer(ordinal, HelperKind::Place, pod, datadir, &json!(["sh", "-c", SEED, "seed", datadir, "discard"]))
-            }
+            Renewal::Discard => self.changer(
+                ordinal,
+                HelperKind::Place,
+                pod,
+                datadir,
+                &json!(["sh", "-c", SEED, "seed", datadir, "discard"]),
+            ),
         }
     }
 
-    fn taker(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str, task: &[&str]) -> Result<Helper, String> {
+    fn taker(
+        &self,
+        ordinal: Ordinal,
+        pod: Option<&Pod>,
+        datadir: &str,
+        task: &[&str],
+    ) -> Result<Helper, String> {
         let command = [&["sh", "-c", SEED, "seed", datadir], task].concat();
         let mut helper = self.changer(ordinal, HelperKind::Seed, pod, datadir, &json!(command))?;
         let database = self.database()?;
         // Preparing a copy is the crash recovery of the server.
         helper.job["spec"]["template"]["spec"]["containers"][0]["resources"] =
-            if database["resources"].is_null() { json!({}) } else { database["resources"].clone() };
+            if database["resources"].is_null() {
+                json!({})
+            } else {
+                database["resources"].clone()
+            };
         Ok(helper)
     }
 }
@@ -80,14 +112,22 @@ impl Template<'_> {
 /// The address for `socat`, which accepts connections from `from` only.
 #[must_use]
 pub fn listens_to(from: &str) -> String {
-    let (version, range) = if from.contains(':') { (6, format!("[{from}]/128")) } else { (4, format!("{from}/32")) };
+    let (version, range) = if from.contains(':') {
+        (6, format!("[{from}]/128"))
+    } else {
+        (4, format!("{from}/32"))
+    };
     format!("TCP{version}-LISTEN:{PORT},reuseaddr,range={range},accept-timeout={LISTENS}")
 }
 
 /// The address for `socat` to which the donor sends the copy. `ip`: of the helper pod.
 #[must_use]
 pub fn way_to(ip: &str) -> String {
-    if ip.contains(':') { format!("TCP6:[{ip}]:{PORT}") } else { format!("TCP4:{ip}:{PORT}") }
+    if ip.contains(':') {
+        format!("TCP6:[{ip}]:{PORT}")
+    } else {
+        format!("TCP4:{ip}:{PORT}")
+    }
 }
 
 /// Whether the log of such a helper confirms that it is done.
@@ -95,12 +135,25 @@ pub fn way_to(ip: &str) -> String {
 /// # Errors
 /// It is not, or that is unknown; as one sentence.
 pub fn finished(log: &str) -> Result<(), String> {
-    if let Some((_, why)) = log.lines().rev().find_map(|line| line.split_once("kubectl-mariadb: refused: ")) {
+    if let Some((_, why)) = log
+        .lines()
+        .rev()
+        .find_map(|line| line.split_once("kubectl-mariadb: refused: "))
+    {
         return Err(why.trim_end().to_owned());
     }
-    if log.lines().any(|line| line.trim_end() == "kubectl-mariadb: finished") {
+    if log
+        .lines()
+        .any(|line| line.trim_end() == "kubectl-mariadb: finished")
+    {
         return Ok(());
     }
-    let said = log.lines().map(str::trim).rfind(|line| !line.is_empty()).unwrap_or("nothing");
-    Err(format!("its helper pod did not finish; last output: {said}"))
+    let said = log
+        .lines()
+        .map(str::trim)
+        .rfind(|line| !line.is_empty())
+        .unwrap_or("nothing");
+    Err(format!(
+        "its helper pod did not finish; last output: {said}"
+    ))
 }

@@ -45,43 +45,79 @@ const CHART_SWITCH: &str = "MARIADB_GALERA_CLUSTER_BOOTSTRAP";
 /// With one of these options, a server does not read this `my.cnf`.
 const OTHER_DEFAULTS: [&str; 2] = ["--defaults-file", "--no-defaults"];
 /// Programs that pass their arguments to the server, or are the server.
-const HAND_ON: [&str; 5] = ["docker-entrypoint.sh", "mariadbd", "mysqld", "mariadbd-safe", "mysqld_safe"];
+const HAND_ON: [&str; 5] = [
+    "docker-entrypoint.sh",
+    "mariadbd",
+    "mysqld",
+    "mariadbd-safe",
+    "mysqld_safe",
+];
 
 /// Has the database container of a pod start its server with the option `told`. `annotations` and `spec`: of that pod.
 ///
 /// # Errors
 /// Why the option cannot reach the server, as one sentence.
-pub fn tell(set: &StatefulSet, annotations: &mut Value, spec: &mut Value, told: ServerOption) -> Result<(), String> {
+pub fn tell(
+    set: &StatefulSet,
+    annotations: &mut Value,
+    spec: &mut Value,
+    told: ServerOption,
+) -> Result<(), String> {
     let name = set.layout.container.as_str();
     let containers = spec["containers"].as_array_mut();
-    let database = containers.into_iter().flatten().find(|container| container["name"] == name);
+    let database = containers
+        .into_iter()
+        .flatten()
+        .find(|container| container["name"] == name);
     let database = database.ok_or_else(|| format!("the pod template has no container {name}"))?;
     if set.layout.chart.is_some() {
-        set_variable(database, CHART_SWITCH, if told == ServerOption::Bootstrap { "yes" } else { "no" });
+        set_variable(
+            database,
+            CHART_SWITCH,
+            if told == ServerOption::Bootstrap {
+                "yes"
+            } else {
+                "no"
+            },
+        );
         return Ok(());
     }
     if set.owner.as_ref().and_then(Owner::operator).is_some() || names_defaults(database) {
         return add_argument(database, told.argument());
     }
-    let own = own_home(database)?.map_or_else(String::new, |home| format!("!include {}/my.cnf\n", home.trim_end_matches('/')));
+    let own = own_home(database)?.map_or_else(String::new, |home| {
+        format!("!include {}/my.cnf\n", home.trim_end_matches('/'))
+    });
     for home in HOMES {
         set_variable(database, home, HOME);
     }
-    push(&mut database["volumeMounts"], json!({"name": VOLUME, "mountPath": HOME, "readOnly": true}));
+    push(
+        &mut database["volumeMounts"],
+        json!({"name": VOLUME, "mountPath": HOME, "readOnly": true}),
+    );
     annotations[ANNOTATION] = json!(format!("{own}[galera]\n{}\n", told.option()));
     let field = format!("metadata.annotations['{ANNOTATION}']");
     let file = json!({"path": "my.cnf", "fieldRef": {"fieldPath": field}});
-    push(&mut spec["volumes"], json!({"name": VOLUME, "downwardAPI": {"items": [file]}}));
+    push(
+        &mut spec["volumes"],
+        json!({"name": VOLUME, "downwardAPI": {"items": [file]}}),
+    );
     Ok(())
 }
 
 /// The directory whose `my.cnf` the server already reads.
 fn own_home(database: &Value) -> Result<Option<&str>, String> {
     let variables = || database["env"].as_array().into_iter().flatten();
-    let Some(variable) = HOMES.iter().find_map(|home| variables().find(|variable| variable["name"] == *home)) else {
+    let Some(variable) = HOMES
+        .iter()
+        .find_map(|home| variables().find(|variable| variable["name"] == *home))
+    else {
         return Ok(None);
     };
-    match variable["value"].as_str().filter(|value| !value.contains("$(")) {
+    match variable["value"]
+        .as_str()
+        .filter(|value| !value.contains("$("))
+    {
         Some(home) => Ok(Some(home).filter(|home| !home.is_empty())),
         None => Err(format!(
             "the pod template takes {} from elsewhere, so the bootstrap switch cannot be added to it",
@@ -91,8 +127,12 @@ fn own_home(database: &Value) -> Result<Option<&str>, String> {
 }
 
 fn names_defaults(database: &Value) -> bool {
-    let words = ["command", "args"].into_iter().flat_map(|field| database[field].as_array().into_iter().flatten());
-    words.filter_map(Value::as_str).any(|word| OTHER_DEFAULTS.iter().any(|option| word.contains(option)))
+    let words = ["command", "args"]
+        .into_iter()
+        .flat_map(|field| database[field].as_array().into_iter().flatten());
+    words
+        .filter_map(Value::as_str)
+        .any(|word| OTHER_DEFAULTS.iter().any(|option| word.contains(option)))
 }
 
 fn add_argument(database: &mut Value, argument: &str) -> Result<(), String> {
@@ -134,5 +174,8 @@ pub fn reached(log: &str) -> Option<Result<(), String>> {
     }
     // `[Note] Starting MariaDB 11.8.9-MariaDB … as process 1`; before 10.11: `mariadbd (server …) starting as process 1 …`.
     let starts = log.lines().find(|line| line.contains(" as process "))?;
-    Some(Err(format!("the server started without it: {}", starts.trim())))
+    Some(Err(format!(
+        "the server started without it: {}",
+        starts.trim()
+    )))
 }

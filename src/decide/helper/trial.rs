@@ -32,25 +32,45 @@ const PREPARE: &str = "mkdir -p \"$1/mysql\" && printf 'version: 2.1\\nuuid: 6b3
                        >\"$1/grastate.dat\"";
 
 /// Fields that a trial start does not require.
-const LEFT_OUT: [&str; 6] = ["livenessProbe", "readinessProbe", "startupProbe", "lifecycle", "ports", "resources"];
+const LEFT_OUT: [&str; 6] = [
+    "livenessProbe",
+    "readinessProbe",
+    "startupProbe",
+    "lifecycle",
+    "ports",
+    "resources",
+];
 
 impl Template<'_> {
     /// The trial start of one ordinal. `pod`: the ordinal's pod, if it is on a node.
     ///
     /// # Errors
     /// Why there is no way to bootstrap the cluster from this pod template, as one sentence.
-    pub fn trial(&self, ordinal: Ordinal, pod: Option<&Pod>, datadir: &str) -> Result<Helper, String> {
-        let mut whole = bootstrap::pod(self.set, self.template, ordinal, false, ServerOption::Trial)?;
+    pub fn trial(
+        &self,
+        ordinal: Ordinal,
+        pod: Option<&Pod>,
+        datadir: &str,
+    ) -> Result<Helper, String> {
+        let mut whole =
+            bootstrap::pod(self.set, self.template, ordinal, false, ServerOption::Trial)?;
         let name = self.set.layout.container.as_str();
-        let database = list(&whole["spec"]["containers"]).find(|container| container["name"] == name);
-        let mut database = database.cloned().ok_or_else(|| format!("the pod template has no container {name}"))?;
+        let database =
+            list(&whole["spec"]["containers"]).find(|container| container["name"] == name);
+        let mut database = database
+            .cloned()
+            .ok_or_else(|| format!("the pod template has no container {name}"))?;
         let image = self.image(&database, pod);
         let data = data_volume(&database, datadir).cloned();
         let own = ordinal.pod(&self.set.name);
         let mut initial = self.initial(&database, data.as_ref());
-        initial.iter_mut().for_each(|container| name_as(container, &own));
+        initial
+            .iter_mut()
+            .for_each(|container| name_as(container, &own));
         let prepare = json!(["sh", "-c", PREPARE, "prepare", datadir]);
-        let mounts = list(&database["volumeMounts"]).filter(|mount| Some(&mount["name"]) == data.as_ref()).collect();
+        let mounts = list(&database["volumeMounts"])
+            .filter(|mount| Some(&mount["name"]) == data.as_ref())
+            .collect();
         let mut first = small(&database, &image, &prepare, mounts, false);
         first["name"] = json!("prepare");
         for_paths(&mut first, &database, &own);
@@ -73,7 +93,8 @@ impl Template<'_> {
         let service = &self.set.service_name;
         (spec["hostname"], spec["subdomain"]) = (json!(own), json!(service));
         // No name is resolved: a server that did not get the option would otherwise join the running cluster.
-        (spec["dnsPolicy"], spec["dnsConfig"]) = (json!("None"), json!({"nameservers": ["127.0.0.1"]}));
+        (spec["dnsPolicy"], spec["dnsConfig"]) =
+            (json!("None"), json!({"nameservers": ["127.0.0.1"]}));
         let names = [service.clone(), format!("{own}.{service}")];
         let names = names.iter().flat_map(|name| {
             let namespace = &self.set.namespace;
@@ -85,7 +106,8 @@ impl Template<'_> {
             ]
         });
         if !service.is_empty() {
-            spec["hostAliases"] = json!([{"ip": "127.0.0.1", "hostnames": names.collect::<Vec<_>>()}]);
+            spec["hostAliases"] =
+                json!([{"ip": "127.0.0.1", "hostnames": names.collect::<Vec<_>>()}]);
         }
         let mut helper = self.unclaimed(ordinal, HelperKind::Trial, &image, &spec);
         helper.node = pod.and_then(|pod| pod.node.clone());
@@ -93,7 +115,11 @@ impl Template<'_> {
             helper.job["spec"]["template"]["metadata"]["annotations"].as_object_mut(),
             whole["metadata"]["annotations"].as_object_mut(),
         ) {
-            own.extend(std::mem::take(annotations).into_iter().filter(|(key, _)| key.starts_with("kubectl-mariadb/")));
+            own.extend(
+                std::mem::take(annotations)
+                    .into_iter()
+                    .filter(|(key, _)| key.starts_with("kubectl-mariadb/")),
+            );
         }
         Ok(helper)
     }
@@ -101,10 +127,18 @@ impl Template<'_> {
 
 /// The volume, or an empty one if the real one may contain data.
 fn harmless(volume: &Value, data: Option<&Value>) -> Value {
-    const HOLD_NONE: [&str; 5] = ["configMap", "secret", "projected", "downwardAPI", "emptyDir"];
+    const HOLD_NONE: [&str; 5] = [
+        "configMap",
+        "secret",
+        "projected",
+        "downwardAPI",
+        "emptyDir",
+    ];
     let mut volume = volume.clone();
     let holds_none = HOLD_NONE.iter().any(|kind| !volume[*kind].is_null());
-    if !holds_none && (data == Some(&volume["name"]) || (!is_claim(&volume) && volume["hostPath"].is_null())) {
+    if !holds_none
+        && (data == Some(&volume["name"]) || (!is_claim(&volume) && volume["hostPath"].is_null()))
+    {
         return json!({"name": volume["name"], "emptyDir": {}});
     }
     if is_claim(&volume) {
@@ -118,9 +152,15 @@ fn harmless(volume: &Value, data: Option<&Value>) -> Value {
 fn spare(container: &mut Value, volumes: &Value, data: Option<&Value>) {
     let shared = |name: &Value| {
         data != Some(name)
-            && list(volumes).any(|volume| volume["name"] == *name && (is_claim(volume) || !volume["hostPath"].is_null()))
+            && list(volumes).any(|volume| {
+                volume["name"] == *name && (is_claim(volume) || !volume["hostPath"].is_null())
+            })
     };
-    for mount in container["volumeMounts"].as_array_mut().into_iter().flatten() {
+    for mount in container["volumeMounts"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+    {
         if shared(&mount["name"]) {
             mount["readOnly"] = json!(true);
         }

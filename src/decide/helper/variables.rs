@@ -4,7 +4,12 @@ use serde_json::{Value, json};
 
 /// Sets the name of the member's pod, on which start scripts and paths depend: this pod has another one.
 pub fn name_as(container: &mut Value, pod: &str) {
-    for variable in container.get_mut("env").and_then(Value::as_array_mut).into_iter().flatten() {
+    for variable in container
+        .get_mut("env")
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+    {
         if variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.name" {
             *variable = json!({"name": variable["name"], "value": pod});
         }
@@ -13,8 +18,10 @@ pub fn name_as(container: &mut Value, pod: &str) {
 
 /// Gives `container` those variables of `database` without which Kubernetes cannot resolve the `subPathExpr` of its mounts.
 pub(super) fn for_paths(container: &mut Value, database: &Value, pod: &str) {
-    let mut wanted: Vec<String> =
-        list(&container["volumeMounts"]).filter_map(|mount| mount["subPathExpr"].as_str()).flat_map(referred).collect();
+    let mut wanted: Vec<String> = list(&container["volumeMounts"])
+        .filter_map(|mount| mount["subPathExpr"].as_str())
+        .flat_map(referred)
+        .collect();
     let mut needed = vec![];
     while let Some(name) = wanted.pop().filter(|_| needed.len() < 100) {
         if !needed.contains(&name) {
@@ -29,8 +36,9 @@ pub(super) fn for_paths(container: &mut Value, database: &Value, pod: &str) {
         return;
     }
     // In their order: a variable may refer to those before it.
-    let variables: Vec<&Value> =
-        list(&database["env"]).filter(|variable| needed.iter().any(|name| variable["name"] == name.as_str())).collect();
+    let variables: Vec<&Value> = list(&database["env"])
+        .filter(|variable| needed.iter().any(|name| variable["name"] == name.as_str()))
+        .collect();
     if variables.len() < needed.len() && !database["envFrom"].is_null() {
         container["envFrom"] = database["envFrom"].clone();
     }
@@ -40,7 +48,10 @@ pub(super) fn for_paths(container: &mut Value, database: &Value, pod: &str) {
 
 /// The names in `$(NAME)`.
 fn referred(text: &str) -> Vec<String> {
-    text.split("$(").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0.to_owned())).collect()
+    text.split("$(")
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once(')')?.0.to_owned()))
+        .collect()
 }
 
 /// The elements of a list in a manifest, which may be missing.

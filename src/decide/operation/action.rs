@@ -24,7 +24,10 @@ pub struct Range {
 impl Range {
     #[must_use]
     pub const fn of(set: &StatefulSet) -> Self {
-        Self { start: set.start, replicas: set.replicas }
+        Self {
+            start: set.start,
+            replicas: set.replicas,
+        }
     }
 
     pub fn ordinals(self) -> impl DoubleEndedIterator<Item = Ordinal> {
@@ -118,7 +121,11 @@ pub enum Action {
         bootstrap_node: BootstrapNode,
     },
     /// Changes `grastate.dat` of a stopped member (safety A5).
-    Write { ordinal: Ordinal, datadir: String, change: StateChange },
+    Write {
+        ordinal: Ordinal,
+        datadir: String,
+        change: StateChange,
+    },
     /// Writes a `gvwstate.dat` that names only this member.
     Form {
         #[serde(rename = "founder")]
@@ -143,23 +150,44 @@ pub enum Action {
     BeginAgain { ended: Option<Ordinal> },
     /// Removes the position from a data directory, so that the next start takes an SST. A server may run on it (safety B10). `pod`: uid of
     /// the pod that exists.
-    Reset { ordinal: Ordinal, datadir: String, pod: Option<String> },
+    Reset {
+        ordinal: Ordinal,
+        datadir: String,
+        pod: Option<String>,
+    },
     /// Deletes a PVC, only if it is still the one that was seen.
     DeleteClaim { name: String, uid: String },
     /// Requests another size for a PVC, only if it still requests `from`.
-    ExpandClaim { name: String, uid: String, from: String, to: String },
+    ExpandClaim {
+        name: String,
+        uid: String,
+        from: String,
+        to: String,
+    },
     /// Reads the volumes of ordinals that are no members with helper pods, as far as that is possible.
     ReadVolumes { ordinals: Vec<Ordinal> },
     /// Creates the PVCs of a new ordinal, as large as those of `like`. `mark`: the operation that creates them.
-    Claim { ordinal: Ordinal, like: Ordinal, mark: String },
+    Claim {
+        ordinal: Ordinal,
+        like: Ordinal,
+        mark: String,
+    },
     /// Copies the data of `donor`, and what it replicates from, to the empty volume of a new ordinal.
-    Seed { ordinal: Ordinal, donor: Ordinal, datadir: String },
+    Seed {
+        ordinal: Ordinal,
+        donor: Ordinal,
+        datadir: String,
+    },
     /// Sets how far mariadb-operator may act (safety F4).
     Steer { from: Steering, to: Steering },
     /// Sets `safe_to_bootstrap` to 0 in the `grastate.dat` of a running member.
     Unflag { ordinal: Ordinal, datadir: String },
     /// Runs the start program of the StatefulSet in a pod without its data, and reads the files of `reads` with pods beside the servers.
-    TryStart { ordinal: Ordinal, datadir: String, reads: Vec<Ordinal> },
+    TryStart {
+        ordinal: Ordinal,
+        datadir: String,
+        reads: Vec<Ordinal>,
+    },
     /// Starts an image in a pod without any volume, and asks its server for its version.
     Try {
         image: String,
@@ -169,7 +197,11 @@ pub enum Action {
     },
     /// Sets the image in the pod template and the partition, in one change. `revision`: the one that the template had then, if it
     /// is the one to continue with.
-    Rollout { from: Rollout, to: Rollout, revision: Option<String> },
+    Rollout {
+        from: Rollout,
+        to: Rollout,
+        revision: Option<String>,
+    },
     /// Evicts a pod: a PodDisruptionBudget may refuse it (safety B9).
     Evict { ordinal: Ordinal },
     /// Makes a server read-only: the old primary of a switchover, or a replica of mariadb-operator.
@@ -194,7 +226,10 @@ pub enum Action {
         from: Option<Ordinal>,
     },
     /// Has these servers replicate from `source`.
-    Follow { ordinals: Vec<Ordinal>, source: Ordinal },
+    Follow {
+        ordinals: Vec<Ordinal>,
+        source: Ordinal,
+    },
     /// Has Services that select the pod of one ordinal select that of another, and moves the label with the role.
     Lead {
         services: Vec<String>,
@@ -214,9 +249,18 @@ pub enum Action {
     /// Deletes the pod of a server that does not respond, with a grace period of 1 s, and waits until it is gone.
     Fence { ordinal: Ordinal },
     /// Copies the data of `donor` beside that of a replica.
-    Copy { ordinal: Ordinal, donor: Ordinal, datadir: String, mark: String },
+    Copy {
+        ordinal: Ordinal,
+        donor: Ordinal,
+        datadir: String,
+        mark: String,
+    },
     /// Deletes the data of a replica that does not run, and puts that copy into its place.
-    Place { ordinal: Ordinal, datadir: String, mark: String },
+    Place {
+        ordinal: Ordinal,
+        datadir: String,
+        mark: String,
+    },
     /// Deletes that copy.
     Discard { ordinal: Ordinal, datadir: String },
     /// Stops the server of a pod, and keeps the StatefulSet from creating another one: a finalizer holds the Pod object.
@@ -226,17 +270,37 @@ pub enum Action {
     /// Sets how long a primary waits for the acknowledgement of a replica (`rpl_semi_sync_master_timeout`).
     Acknowledge { ordinal: Ordinal, milliseconds: u64 },
     /// Makes these servers read-only or writable.
-    Seal { ordinals: Vec<Ordinal>, read_only: bool },
+    Seal {
+        ordinals: Vec<Ordinal>,
+        read_only: bool,
+    },
     /// Dumps databases of a server to a local file.
-    Save { ordinal: Ordinal, databases: Vec<String>, file: String },
+    Save {
+        ordinal: Ordinal,
+        databases: Vec<String>,
+        file: String,
+    },
     /// Drops the databases in `drops`, and loads the dump in a local file, which replaces `databases`.
-    Load { ordinal: Ordinal, file: String, dump: Option<Dump>, databases: Vec<String>, drops: Vec<String> },
+    Load {
+        ordinal: Ordinal,
+        file: String,
+        dump: Option<Dump>,
+        databases: Vec<String>,
+        drops: Vec<String>,
+    },
     /// A part of a physical restore.
-    Files { volumes: Box<RestoreVolumes>, action: FileAction },
+    Files {
+        volumes: Box<RestoreVolumes>,
+        action: FileAction,
+    },
     /// Has mariadb-operator make another server the primary, without loss.
     MovePrimary { to: Ordinal },
     /// Has mariadb-operator run another number of replicas. `failed`: why the scale-out that this cancels has failed.
-    Replicas { from: u32, to: u32, failed: Option<String> },
+    Replicas {
+        from: u32,
+        to: u32,
+        failed: Option<String>,
+    },
 }
 
 /// What the loop of operations has to know about a kind of action.
@@ -266,13 +330,40 @@ pub enum Checks {
     Apart,
 }
 
-const OBJECT: Nature =
-    Nature { checks: Checks::Apart, changes: true, awaited: false, tested: true, repeatable: false, kept: false };
-const READ: Nature = Nature { checks: Checks::Two, changes: false, repeatable: true, kept: true, ..OBJECT };
-const HELPER: Nature = Nature { kept: true, ..OBJECT };
-const STATEMENT: Nature = Nature { tested: false, repeatable: true, ..OBJECT };
-const AWAITED: Nature = Nature { checks: Checks::Two, awaited: true, ..STATEMENT };
-const NOTE: Nature = Nature { tested: false, kept: true, ..OBJECT };
+const OBJECT: Nature = Nature {
+    checks: Checks::Apart,
+    changes: true,
+    awaited: false,
+    tested: true,
+    repeatable: false,
+    kept: false,
+};
+const READ: Nature = Nature {
+    checks: Checks::Two,
+    changes: false,
+    repeatable: true,
+    kept: true,
+    ..OBJECT
+};
+const HELPER: Nature = Nature {
+    kept: true,
+    ..OBJECT
+};
+const STATEMENT: Nature = Nature {
+    tested: false,
+    repeatable: true,
+    ..OBJECT
+};
+const AWAITED: Nature = Nature {
+    checks: Checks::Two,
+    awaited: true,
+    ..STATEMENT
+};
+const NOTE: Nature = Nature {
+    tested: false,
+    kept: true,
+    ..OBJECT
+};
 
 impl Action {
     #[must_use]
@@ -291,13 +382,24 @@ impl Action {
             | Self::Park { .. }
             | Self::Unpark { .. } => OBJECT,
             // The bootstrap pod does not exist before.
-            Self::EndBootstrap { .. } => Nature { tested: false, ..OBJECT },
-            Self::ExpandClaim { .. } => Nature { kept: true, ..OBJECT },
-            Self::Inspect { .. } | Self::ReadVolumes { .. } | Self::Read { .. } | Self::TryStart { .. } | Self::Try { .. } => {
-                READ
-            }
+            Self::EndBootstrap { .. } => Nature {
+                tested: false,
+                ..OBJECT
+            },
+            Self::ExpandClaim { .. } => Nature {
+                kept: true,
+                ..OBJECT
+            },
+            Self::Inspect { .. }
+            | Self::ReadVolumes { .. }
+            | Self::Read { .. }
+            | Self::TryStart { .. }
+            | Self::Try { .. } => READ,
             // It writes no more than any start of the server does.
-            Self::Recover { .. } => Nature { changes: false, ..HELPER },
+            Self::Recover { .. } => Nature {
+                changes: false,
+                ..HELPER
+            },
             Self::Write { .. }
             | Self::Claim { .. }
             | Self::Seed { .. }
@@ -305,26 +407,72 @@ impl Action {
             | Self::Place { .. }
             | Self::Discard { .. }
             | Self::MovePrimary { .. } => HELPER,
-            Self::Files { action: FileAction::EnableEvents { .. }, .. } => {
-                Nature { checks: Checks::Two, kept: true, ..STATEMENT }
-            }
-            Self::Files { .. } => Nature { checks: Checks::Two, ..HELPER },
-            Self::Form { .. } | Self::Reset { .. } => Nature { repeatable: true, ..HELPER },
-            Self::Unflag { .. } | Self::MakeReadOnly { .. } | Self::Acknowledge { .. } | Self::Seal { read_only: true, .. } => {
-                STATEMENT
-            }
+            Self::Files {
+                action: FileAction::EnableEvents { .. },
+                ..
+            } => Nature {
+                checks: Checks::Two,
+                kept: true,
+                ..STATEMENT
+            },
+            Self::Files { .. } => Nature {
+                checks: Checks::Two,
+                ..HELPER
+            },
+            Self::Form { .. } | Self::Reset { .. } => Nature {
+                repeatable: true,
+                ..HELPER
+            },
+            Self::Unflag { .. }
+            | Self::MakeReadOnly { .. }
+            | Self::Acknowledge { .. }
+            | Self::Seal {
+                read_only: true, ..
+            } => STATEMENT,
             // It does no more than a replica does by itself.
-            Self::Apply { .. } => Nature { changes: false, ..STATEMENT },
-            Self::Convert { .. } => Nature { kept: true, ..STATEMENT },
-            Self::Drain { .. } => Nature { checks: Checks::Two, kept: true, ..STATEMENT },
-            Self::MakeWritable { .. } | Self::Follow { .. } | Self::Promote { .. } | Self::Seal { read_only: false, .. } => {
-                AWAITED
-            }
-            Self::Lead { .. } => Nature { tested: true, repeatable: false, ..AWAITED },
-            Self::Record { .. } | Self::Elect { .. } | Self::Hold { .. } | Self::BeginAgain { .. } | Self::Load { .. } => NOTE,
-            Self::Forget | Self::FinishPrimaryMove { .. } => Nature { checks: Checks::One, ..NOTE },
-            Self::BeginPrimaryMove { .. } => Nature { checks: Checks::One, changes: false, ..NOTE },
-            Self::Save { .. } => Nature { checks: Checks::Two, changes: false, ..NOTE },
+            Self::Apply { .. } => Nature {
+                changes: false,
+                ..STATEMENT
+            },
+            Self::Convert { .. } => Nature {
+                kept: true,
+                ..STATEMENT
+            },
+            Self::Drain { .. } => Nature {
+                checks: Checks::Two,
+                kept: true,
+                ..STATEMENT
+            },
+            Self::MakeWritable { .. }
+            | Self::Follow { .. }
+            | Self::Promote { .. }
+            | Self::Seal {
+                read_only: false, ..
+            } => AWAITED,
+            Self::Lead { .. } => Nature {
+                tested: true,
+                repeatable: false,
+                ..AWAITED
+            },
+            Self::Record { .. }
+            | Self::Elect { .. }
+            | Self::Hold { .. }
+            | Self::BeginAgain { .. }
+            | Self::Load { .. } => NOTE,
+            Self::Forget | Self::FinishPrimaryMove { .. } => Nature {
+                checks: Checks::One,
+                ..NOTE
+            },
+            Self::BeginPrimaryMove { .. } => Nature {
+                checks: Checks::One,
+                changes: false,
+                ..NOTE
+            },
+            Self::Save { .. } => Nature {
+                checks: Checks::Two,
+                changes: false,
+                ..NOTE
+            },
         }
     }
 
@@ -368,7 +516,12 @@ impl Action {
     /// other one. A position is removed on its own: only the files of the others show then why.
     #[must_use]
     pub fn is_independent(&self) -> bool {
-        let writes = |change: &StateChange| change.after.as_ref().is_some_and(|state| state.seqno.is_some());
+        let writes = |change: &StateChange| {
+            change
+                .after
+                .as_ref()
+                .is_some_and(|state| state.seqno.is_some())
+        };
         matches!(self, Self::Write { change, .. } if writes(change))
     }
 
@@ -381,7 +534,10 @@ impl Action {
     /// Whether it follows when members have joined, and relies on them.
     #[must_use]
     pub const fn completes(&self) -> bool {
-        matches!(self, Self::EndBootstrap { .. } | Self::WhenScaled { delete: true })
+        matches!(
+            self,
+            Self::EndBootstrap { .. } | Self::WhenScaled { delete: true }
+        )
     }
 
     /// Whether it waits for locked tables, and clients wait with it.
@@ -393,6 +549,14 @@ impl Action {
     /// Whether it makes a server read-only, directly or through mariadb-operator.
     #[must_use]
     pub const fn makes_read_only(&self) -> bool {
-        matches!(self, Self::MakeReadOnly { .. } | Self::Seal { read_only: true, .. } | Self::MovePrimary { .. })
+        matches!(
+            self,
+            Self::MakeReadOnly { .. }
+                | Self::Seal {
+                    read_only: true,
+                    ..
+                }
+                | Self::MovePrimary { .. }
+        )
     }
 }

@@ -18,7 +18,11 @@ pub(super) const fn is_alone(memo: &Memo) -> bool {
 }
 
 /// What to do after the start. `None`: it was not started yet.
-pub(super) fn progress(seen: &Snapshot, bootstrap_node: BootstrapNode, now: Range) -> Option<Decision> {
+pub(super) fn progress(
+    seen: &Snapshot,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Option<Decision> {
     if let Some(pod) = leaving(seen, now) {
         return Some(wait(format!("{} is stopping", pod.name), LEAVE));
     }
@@ -26,20 +30,34 @@ pub(super) fn progress(seen: &Snapshot, bootstrap_node: BootstrapNode, now: Rang
         return None;
     }
     // A start that fails consumes the saved position, and the next one has a new state UUID. No other member has the old one.
-    let history =
-        galera(seen, bootstrap_node.ordinal).map_or(bootstrap_node.state_uuid, |galera| galera.status.cluster_state_uuid);
-    Some(match together(seen, &BTreeSet::from([bootstrap_node.ordinal]), history) {
-        Ok(()) => Decision::Done,
-        Err(why) => wait(why, LEAVE),
-    })
+    let history = galera(seen, bootstrap_node.ordinal)
+        .map_or(bootstrap_node.state_uuid, |galera| {
+            galera.status.cluster_state_uuid
+        });
+    Some(
+        match together(seen, &BTreeSet::from([bootstrap_node.ordinal]), history) {
+            Ok(()) => Decision::Done,
+            Err(why) => wait(why, LEAVE),
+        },
+    )
 }
 
-pub(super) fn steps(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range) -> Vec<Step> {
+pub(super) fn steps(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Vec<Step> {
     let pod = seen.pod_name(bootstrap_node.ordinal);
     let mut steps = Vec::new();
     if !memo.formed {
-        let say = format!("write a gvwstate.dat that names only {pod}, so that it forms the primary component alone");
-        let act = Action::Form { bootstrap_node, datadir: datadir(seen, memo, bootstrap_node.ordinal) };
+        let say = format!(
+            "write a gvwstate.dat that names only {pod}, so that it forms the primary component alone"
+        );
+        let act = Action::Form {
+            bootstrap_node,
+            datadir: datadir(seen, memo, bootstrap_node.ordinal),
+        };
         steps.push(Step::new(format!("write gvwstate.dat of {pod}"), say, act));
     }
     let say = format!("start {pod}, and wait until it is Synced");
@@ -49,8 +67,23 @@ pub(super) fn steps(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode,
 
 /// The data directory that was read, or else the first mount path.
 fn datadir(seen: &Snapshot, memo: &Memo, ordinal: Ordinal) -> String {
-    let read = memo.recovery.files.get(&ordinal).map(|disk| disk.datadir.clone());
-    let closed = || memo.closed.get(&ordinal).and_then(|closed| closed.datadir.clone());
-    let mounted = || seen.objects.stateful_set.layout.mounts.first().map(|mount| mount.path.clone());
+    let read = memo
+        .recovery
+        .files
+        .get(&ordinal)
+        .map(|disk| disk.datadir.clone());
+    let closed = || {
+        memo.closed
+            .get(&ordinal)
+            .and_then(|closed| closed.datadir.clone())
+    };
+    let mounted = || {
+        seen.objects
+            .stateful_set
+            .layout
+            .mounts
+            .first()
+            .map(|mount| mount.path.clone())
+    };
     read.or_else(closed).or_else(mounted).unwrap_or_default()
 }

@@ -33,7 +33,11 @@ impl<T> Beginning<T> {
     pub fn map<U>(self, task: impl FnOnce(T) -> U) -> Beginning<U> {
         match self {
             Self::Nothing(why) => Beginning::Nothing(why),
-            Self::Wait { why, limit, then } => Beginning::Wait { why, limit, then: then.map(|(memo, own)| (memo, task(own))) },
+            Self::Wait { why, limit, then } => Beginning::Wait {
+                why,
+                limit,
+                then: then.map(|(memo, own)| (memo, task(own))),
+            },
             Self::Begin(memo, own) => Beginning::Begin(memo, task(own)),
             Self::Refuse(refusal) => Beginning::Refuse(refusal),
         }
@@ -43,7 +47,10 @@ impl<T> Beginning<T> {
     #[must_use]
     pub fn after_waiting(self) -> Self {
         match self {
-            Self::Wait { then: Some((memo, own)), .. } => Self::Begin(memo, own),
+            Self::Wait {
+                then: Some((memo, own)),
+                ..
+            } => Self::Begin(memo, own),
             other => other,
         }
     }
@@ -53,9 +60,15 @@ impl<T> Beginning<T> {
     pub fn with(self, change: impl FnOnce(Memo) -> Memo) -> Self {
         match self {
             Self::Begin(memo, own) => Self::Begin(Box::new(change(*memo)), own),
-            Self::Wait { why, limit, then: Some((memo, own)) } => {
-                Self::Wait { why, limit, then: Some((Box::new(change(*memo)), own)) }
-            }
+            Self::Wait {
+                why,
+                limit,
+                then: Some((memo, own)),
+            } => Self::Wait {
+                why,
+                limit,
+                then: Some((Box::new(change(*memo)), own)),
+            },
             other => other,
         }
     }

@@ -35,12 +35,22 @@ fn bootstrap_pod(seen: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
 }
 
 /// What to do once the bootstrap node is known, up to the last step. `None`: it was not started yet.
-pub(super) fn onward(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range) -> Option<Decision> {
+pub(super) fn onward(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Option<Decision> {
     Some(progress(seen, memo, bootstrap_node, now)?.then(afterwards(seen, memo)))
 }
 
 /// The same, until all members are back.
-fn progress(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range) -> Option<Decision> {
+fn progress(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Option<Decision> {
     if is_alone(memo) {
         return alone::progress(seen, bootstrap_node, now);
     }
@@ -57,7 +67,9 @@ fn progress(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Ra
     if now.replicas == 0 && pod.is_some() {
         return Some(over(seen, memo, bootstrap_node, now, pod));
     }
-    if let Some(other) = leaving(seen, now).filter(|other| pod.is_none_or(|pod| pod.name != other.name)) {
+    if let Some(other) =
+        leaving(seen, now).filter(|other| pod.is_none_or(|pod| pod.name != other.name))
+    {
         return Some(wait(format!("{} is stopping", other.name), LEAVE));
     }
     (now.replicas > 0).then(|| without_bootstrap_node(seen, memo, bootstrap_node, now, pod))
@@ -70,13 +82,24 @@ const fn starts_by_itself(memo: &Memo) -> bool {
 }
 
 /// `None`: no member was started yet.
-fn started_together(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range) -> Option<Decision> {
+fn started_together(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Option<Decision> {
     if let Some(pod) = leaving(seen, now) {
         return Some(wait(format!("{} is stopping", pod.name), LEAVE));
     }
-    (now.replicas > 0).then(|| match together_or_arbitrated(seen, &memo.range.ordinals().collect(), bootstrap_node.state_uuid) {
-        Ok(()) => Decision::Done,
-        Err(why) => wait(why, JOIN),
+    (now.replicas > 0).then(|| {
+        match together_or_arbitrated(
+            seen,
+            &memo.range.ordinals().collect(),
+            bootstrap_node.state_uuid,
+        ) {
+            Ok(()) => Decision::Done,
+            Err(why) => wait(why, JOIN),
+        }
     })
 }
 
@@ -89,28 +112,52 @@ fn without_bootstrap_node(
     now: Range,
     ended: Option<&Pod>,
 ) -> Decision {
-    let limit = if now == beside(memo, bootstrap_node, others(memo, bootstrap_node)) { AGREE } else { JOIN };
+    let limit = if now == beside(memo, bootstrap_node, others(memo, bootstrap_node)) {
+        AGREE
+    } else {
+        JOIN
+    };
     match together_or_arbitrated(seen, &now.ordinals().collect(), bootstrap_node.state_uuid) {
         Ok(()) => {
-            let mut steps: Vec<Step> = ended.map(|pod| remove(pod, bootstrap_node)).into_iter().collect();
+            let mut steps: Vec<Step> = ended
+                .map(|pod| remove(pod, bootstrap_node))
+                .into_iter()
+                .collect();
             steps.extend(take_over(seen, memo, now));
-            if steps.is_empty() { Decision::Done } else { Decision::Go(Plan { steps, ..Plan::default() }) }
+            if steps.is_empty() {
+                Decision::Done
+            } else {
+                Decision::Go(Plan {
+                    steps,
+                    ..Plan::default()
+                })
+            }
         }
-        Err(why) if Groups::of(seen).primaries().next().is_some() => restart(seen, memo, now).unwrap_or_else(|| wait(why, limit)),
+        Err(why) if Groups::of(seen).primaries().next().is_some() => {
+            restart(seen, memo, now).unwrap_or_else(|| wait(why, limit))
+        }
         Err(_) => over(seen, memo, bootstrap_node, now, ended),
     }
 }
 
 /// No member is Primary any more. Clients may have written in the meantime, so the earlier election does not count: all data directories
 /// are read again, and a new election follows (safety A8).
-fn over(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range, ended: Option<&Pod>) -> Decision {
+fn over(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+    ended: Option<&Pod>,
+) -> Decision {
     if let Some(twice) = ended.filter(|_| memo.begun_again) {
         return Decision::Refuse(ends_always(seen, Some(twice)));
     }
     if now.replicas > 0 {
         match route(seen) {
             Route::Wait { why, limit, .. } => return wait(why, limit),
-            Route::Refused(finding) if finding.rule == &NO_PRIMARY_SEEN => return wait(finding.summary, AGREE),
+            Route::Refused(finding) if finding.rule == &NO_PRIMARY_SEEN => {
+                return wait(finding.summary, AGREE);
+            }
             Route::Refused(finding) => return Decision::Refuse(Refusal::of(&finding)),
             Route::Nothing | Route::Rebuild(_) | Route::Bootstrap { .. } => {}
         }
@@ -121,10 +168,16 @@ fn over(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range,
     let mut steps = Vec::new();
     if now.replicas > 0 {
         let say = "set replicas to 0: no member is Primary any more, and no server may start during the next steps";
-        steps.push(Step { undo: None, ..Step::range("stop every pod again", say, now, now.with(0)) });
+        steps.push(Step {
+            undo: None,
+            ..Step::range("stop every pod again", say, now, now.with(0))
+        });
     }
     steps.extend(begin_again(memo, ended.map(|_| bootstrap_node.ordinal)));
-    Decision::Go(Plan { steps, ..Plan::default() })
+    Decision::Go(Plan {
+        steps,
+        ..Plan::default()
+    })
 }
 
 /// Back to reading and to an election. `ended`: the ordinal whose bootstrap pod still exists.
@@ -140,12 +193,19 @@ pub(super) fn begin_again(memo: &Memo, ended: Option<Ordinal>) -> Vec<Step> {
 fn ends_always(seen: &Snapshot, pod: Option<&Pod>) -> Refusal {
     let name = &seen.target.name;
     let summary = match pod {
-        Some(pod) => format!("the server in {} has ended again, and no other member is Primary", pod.name),
-        None => format!("{name} was bootstrapped twice, and each time no member was Primary any more soon after"),
+        Some(pod) => format!(
+            "the server in {} has ended again, and no other member is Primary",
+            pod.name
+        ),
+        None => format!(
+            "{name} was bootstrapped twice, and each time no member was Primary any more soon after"
+        ),
     };
     let refusal = Refusal::new(&rules::BOOTSTRAP_ENDED, summary);
     let refusal = match pod {
-        Some(pod) => refusal.because(end_of(seen, pod)).kubectl(&format!("logs {}", pod.name)),
+        Some(pod) => refusal
+            .because(end_of(seen, pod))
+            .kubectl(&format!("logs {}", pod.name)),
         None => refusal.plugin(&format!("status {name}")),
     };
     refusal.plugin(&format!("operation resume {name}"))
@@ -154,8 +214,15 @@ fn ends_always(seen: &Snapshot, pod: Option<&Pod>) -> Refusal {
 /// The range of the StatefulSet beside the bootstrap node: `joined` of the members above it, or of those below if there are more.
 pub(super) fn beside(memo: &Memo, bootstrap_node: BootstrapNode, joined: u32) -> Range {
     let (first, above) = (bootstrap_node.ordinal.0, above(memo, bootstrap_node));
-    let start = if above >= first.saturating_sub(memo.range.start) { first + 1 } else { memo.range.start };
-    Range { start, replicas: joined }
+    let start = if above >= first.saturating_sub(memo.range.start) {
+        first + 1
+    } else {
+        memo.range.start
+    };
+    Range {
+        start,
+        replicas: joined,
+    }
 }
 
 fn above(memo: &Memo, bootstrap_node: BootstrapNode) -> u32 {
@@ -169,74 +236,162 @@ pub(super) fn others(memo: &Memo, bootstrap_node: BootstrapNode) -> u32 {
 /// How the server of the pod ended, if it has. Other containers may end at any time: nothing restarts them in this pod.
 fn end_of(seen: &Snapshot, pod: &Pod) -> Option<String> {
     let name = &seen.objects.stateful_set.layout.container;
-    match &pod.containers.iter().find(|container| container.name == *name)?.state {
-        ContainerState::Terminated(end) => Some(format!("container {name}: {} (exit code {})", end.reason, end.exit_code)),
+    match &pod
+        .containers
+        .iter()
+        .find(|container| container.name == *name)?
+        .state
+    {
+        ContainerState::Terminated(end) => Some(format!(
+            "container {name}: {} (exit code {})",
+            end.reason, end.exit_code
+        )),
         _ => None,
     }
 }
 
 fn remove(pod: &Pod, bootstrap_node: BootstrapNode) -> Step {
     let say = format!("delete the pod {}: its server has ended", pod.name);
-    Step::new(format!("remove {}", pod.name), say, Action::EndBootstrap { ordinal: bootstrap_node.ordinal })
+    Step::new(
+        format!("remove {}", pod.name),
+        say,
+        Action::EndBootstrap {
+            ordinal: bootstrap_node.ordinal,
+        },
+    )
 }
 
-fn with_bootstrap_node(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range) -> Decision {
+fn with_bootstrap_node(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Decision {
     if let Some(step) = stop_second(seen, bootstrap_node, now) {
-        return Decision::Go(Plan { steps: vec![step], ..Plan::default() });
+        return Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        });
     }
     let members: BTreeSet<Ordinal> = now.ordinals().chain([bootstrap_node.ordinal]).collect();
     match together_or_arbitrated(seen, &members, bootstrap_node.state_uuid) {
         Err(why) => restart(seen, memo, now).unwrap_or_else(|| wait(why, JOIN)),
         Ok(()) => match unnamed(seen, memo, bootstrap_node, now) {
             Some(why) => wait(why, JOIN),
-            None => Decision::Go(Plan { steps: joining(seen, memo, bootstrap_node, now.replicas), ..Plan::default() }),
+            None => Decision::Go(Plan {
+                steps: joining(seen, memo, bootstrap_node, now.replicas),
+                ..Plan::default()
+            }),
         },
     }
 }
 
 /// Why a joiner would not find the bootstrap node: without `publishNotReadyAddresses`, a pod has its name in DNS only while it is Ready. A
 /// server that finds no member exits, and loses the position in its `grastate.dat`.
-fn unnamed(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range) -> Option<String> {
+fn unnamed(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Option<String> {
     let services = seen.objects.services.known().ok()?;
-    let own = services.iter().find(|service| service.name == seen.objects.stateful_set.service_name)?;
+    let own = services
+        .iter()
+        .find(|service| service.name == seen.objects.stateful_set.service_name)?;
     let pod = bootstrap_pod(seen, bootstrap_node.ordinal)?;
     let is_first = now.replicas == 0 && !own.publishes_not_ready && !memo.recovery.holds;
-    (is_first && !pod.ready).then(|| format!("{} is not Ready yet, and the next member finds it by its name only then", pod.name))
+    (is_first && !pod.ready).then(|| {
+        format!(
+            "{} is not Ready yet, and the next member finds it by its name only then",
+            pod.name
+        )
+    })
 }
 
 /// A joiner whose server has left the group for good does not rejoin by itself. A restart cures that, and is tried once: seen on 11.8 after
 /// an SST over data with a higher seqno ("Receiving IST failed, node restart required").
 fn restart(seen: &Snapshot, memo: &Memo, now: Range) -> Option<Decision> {
     let gone = |ordinal: &Ordinal| {
-        galera(seen, *ordinal).is_some_and(|galera| galera.status.cluster_status == ClusterStatus::Disconnected)
+        galera(seen, *ordinal)
+            .is_some_and(|galera| galera.status.cluster_status == ClusterStatus::Disconnected)
     };
-    let joiner = now.ordinals().find(|ordinal| gone(ordinal) && !memo.restarted.contains(ordinal))?;
+    let joiner = now
+        .ordinals()
+        .find(|ordinal| gone(ordinal) && !memo.restarted.contains(ordinal))?;
     let pod = seen.pod_name(joiner);
     let say = format!("restart {pod}: its server has left the group and does not rejoin by itself");
-    let step = Step::new(format!("restart {pod}"), say, Action::DeletePods { ordinals: vec![joiner] });
-    Some(Decision::Go(Plan { steps: vec![Step { unasked: true, ..step }], ..Plan::default() }))
+    let step = Step::new(
+        format!("restart {pod}"),
+        say,
+        Action::DeletePods {
+            ordinals: vec![joiner],
+        },
+    );
+    Some(Decision::Go(Plan {
+        steps: vec![Step {
+            unasked: true,
+            ..step
+        }],
+        ..Plan::default()
+    }))
 }
 
 /// A joiner that is Primary without the bootstrap node is a second cluster: it is stopped at once.
 fn stop_second(seen: &Snapshot, bootstrap_node: BootstrapNode, now: Range) -> Option<Step> {
     let groups = Groups::of(seen);
-    let own = groups.primaries().find(|one| one.ordinals.contains(&bootstrap_node.ordinal))?;
+    let own = groups
+        .primaries()
+        .find(|one| one.ordinals.contains(&bootstrap_node.ordinal))?;
     // After a network partition, the bootstrap node still counts those that it cannot reach.
-    let is_counted = |ordinal: &Ordinal| own.others.iter().any(|other| other.who == OtherMemberKind::Elsewhere(*ordinal));
-    let apart = groups.primaries().filter(|one| !one.ordinals.contains(&bootstrap_node.ordinal) && one.others.is_empty());
-    let strays = apart.flat_map(|one| &one.ordinals).copied().filter(|ordinal| !is_counted(ordinal));
+    let is_counted = |ordinal: &Ordinal| {
+        own.others
+            .iter()
+            .any(|other| other.who == OtherMemberKind::Elsewhere(*ordinal))
+    };
+    let apart = groups
+        .primaries()
+        .filter(|one| !one.ordinals.contains(&bootstrap_node.ordinal) && one.others.is_empty());
+    let strays = apart
+        .flat_map(|one| &one.ordinals)
+        .copied()
+        .filter(|ordinal| !is_counted(ordinal));
     // The StatefulSet can only stop the newest ones, from one ordinal on.
-    let first = strays.filter(|ordinal| now.ordinals().any(|one| one == *ordinal)).min()?;
+    let first = strays
+        .filter(|ordinal| now.ordinals().any(|one| one == *ordinal))
+        .min()?;
     let pod = seen.pod_name(first);
-    let beside: Vec<String> = now.ordinals().filter(|ordinal| *ordinal > first).map(|ordinal| seen.pod_name(ordinal)).collect();
-    let beside = if beside.is_empty() { String::new() } else { format!(" ({} stops with it)", beside.join(", ")) };
-    let say = format!("stop {pod} again: it bootstrapped a second cluster instead of joining{beside}");
-    let step = Step::range(format!("stop the second cluster in {pod}"), say, now, now.with(first.0 - now.start));
-    Some(Step { emergency: true, undo: None, ..step })
+    let beside: Vec<String> = now
+        .ordinals()
+        .filter(|ordinal| *ordinal > first)
+        .map(|ordinal| seen.pod_name(ordinal))
+        .collect();
+    let beside = if beside.is_empty() {
+        String::new()
+    } else {
+        format!(" ({} stops with it)", beside.join(", "))
+    };
+    let say =
+        format!("stop {pod} again: it bootstrapped a second cluster instead of joining{beside}");
+    let step = Step::range(
+        format!("stop the second cluster in {pod}"),
+        say,
+        now,
+        now.with(first.0 - now.start),
+    );
+    Some(Step {
+        emergency: true,
+        undo: None,
+        ..step
+    })
 }
 
 /// Every step from `now`, while no server runs, to the whole cluster.
-pub(super) fn bootstrapping(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range) -> Vec<Step> {
+pub(super) fn bootstrapping(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Vec<Step> {
     if is_alone(memo) {
         return alone::steps(seen, memo, bootstrap_node, now);
     }
@@ -244,17 +399,31 @@ pub(super) fn bootstrapping(seen: &Snapshot, memo: &Memo, bootstrap_node: Bootst
         let say = "start all members at once: their start program waits until all have reported, and then bootstraps one of them by itself";
         return vec![Step::range("start all members", say, now, memo.range).without_return()];
     }
-    let (first, idle) = (seen.pod_name(bootstrap_node.ordinal), beside(memo, bootstrap_node, 0));
+    let (first, idle) = (
+        seen.pod_name(bootstrap_node.ordinal),
+        beside(memo, bootstrap_node, 0),
+    );
     let mut steps = Vec::new();
     if now != idle {
-        let say = format!("set ordinals.start to {}, so that the StatefulSet leaves out {first}; no pod starts yet", idle.start);
+        let say = format!(
+            "set ordinals.start to {}, so that the StatefulSet leaves out {first}; no pod starts yet",
+            idle.start
+        );
         steps.push(Step::range(format!("set {first} apart"), say, now, idle));
     }
     let pod = bootstrap_name(&seen.target.name, bootstrap_node.ordinal);
     let holds = memo.recovery.holds;
-    let clients = if holds { "no Service sends clients to it (--hold-traffic)" } else { "clients can connect when it is Ready" };
-    let say = format!("bootstrap the cluster in the pod {pod}, on the volume of {first}; {clients}");
-    let found = Action::Bootstrap { ordinal: bootstrap_node.ordinal, holds };
+    let clients = if holds {
+        "no Service sends clients to it (--hold-traffic)"
+    } else {
+        "clients can connect when it is Ready"
+    };
+    let say =
+        format!("bootstrap the cluster in the pod {pod}, on the volume of {first}; {clients}");
+    let found = Action::Bootstrap {
+        ordinal: bootstrap_node.ordinal,
+        holds,
+    };
     steps.push(Step::new(format!("found in {pod}"), say, found).without_return());
     steps.extend(joining(seen, memo, bootstrap_node, 0));
     steps
@@ -273,18 +442,45 @@ fn joining(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, joined: 
         let from = beside(memo, bootstrap_node, joined);
         let next = Ordinal(from.start + joined);
         steps.extend(mark(seen, memo, next));
-        let rest = beside(memo, bootstrap_node, others(memo, bootstrap_node)).ordinals().skip_while(|ordinal| *ordinal <= next);
-        let beside_it = rest.take_while(|ordinal| rejoining.contains(&next) && rejoining.contains(ordinal));
-        let pods: Vec<String> = std::iter::once(next).chain(beside_it).map(|ordinal| seen.pod_name(ordinal)).collect();
+        let rest = beside(memo, bootstrap_node, others(memo, bootstrap_node))
+            .ordinals()
+            .skip_while(|ordinal| *ordinal <= next);
+        let beside_it =
+            rest.take_while(|ordinal| rejoining.contains(&next) && rejoining.contains(ordinal));
+        let pods: Vec<String> = std::iter::once(next)
+            .chain(beside_it)
+            .map(|ordinal| seen.pod_name(ordinal))
+            .collect();
         joined += u32::try_from(pods.len()).unwrap_or(u32::MAX);
-        let (pods, they_are) = (pods.join(", "), if pods.len() == 1 { "it is" } else { "they are" });
+        let (pods, they_are) = (
+            pods.join(", "),
+            if pods.len() == 1 { "it is" } else { "they are" },
+        );
         let say = format!("start {pods}, and wait until {they_are} Synced with {first}");
-        steps.push(Step { undo: None, ..Step::range(format!("start {pods}"), say, from, beside(memo, bootstrap_node, joined)) });
+        steps.push(Step {
+            undo: None,
+            ..Step::range(
+                format!("start {pods}"),
+                say,
+                from,
+                beside(memo, bootstrap_node, joined),
+            )
+        });
     }
     let pod = bootstrap_name(&seen.target.name, bootstrap_node.ordinal);
     let say = format!("shut {pod} down gracefully: the other members keep the cluster running");
-    steps.push(Step::new(format!("end {pod}"), say, Action::EndBootstrap { ordinal: bootstrap_node.ordinal }));
-    steps.extend(take_over(seen, memo, beside(memo, bootstrap_node, others(memo, bootstrap_node))));
+    steps.push(Step::new(
+        format!("end {pod}"),
+        say,
+        Action::EndBootstrap {
+            ordinal: bootstrap_node.ordinal,
+        },
+    ));
+    steps.extend(take_over(
+        seen,
+        memo,
+        beside(memo, bootstrap_node, others(memo, bootstrap_node)),
+    ));
     steps
 }
 
@@ -292,10 +488,17 @@ fn joining(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, joined: 
 /// donor, so members that require one join one by one.
 fn rejoining(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode) -> BTreeSet<Ordinal> {
     if memo.recovery.files.is_empty() {
-        let has_position = |closed: &Closed| closed.left() && closed.state_uuid == bootstrap_node.state_uuid;
-        return memo.closed.iter().filter(|(_, closed)| has_position(closed)).map(|(ordinal, _)| *ordinal).collect();
+        let has_position =
+            |closed: &Closed| closed.left() && closed.state_uuid == bootstrap_node.state_uuid;
+        return memo
+            .closed
+            .iter()
+            .filter(|(_, closed)| has_position(closed))
+            .map(|(ordinal, _)| *ordinal)
+            .collect();
     }
-    let has_position = |state: &Grastate| state.seqno.is_some() && state.uuid == bootstrap_node.state_uuid;
+    let has_position =
+        |state: &Grastate| state.seqno.is_some() && state.uuid == bootstrap_node.state_uuid;
     starts_with(seen, memo, bootstrap_node)
         .into_iter()
         .filter(|(_, state)| has_position(state))
@@ -310,19 +513,39 @@ fn mark(seen: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Option<Step> {
     memo.recovery.unread.get(&ordinal)?;
     let set = &seen.objects.stateful_set;
     let own: Vec<String> = set.claims_of(ordinal).collect();
-    if seen.objects.claims.known().is_ok_and(|claims| !claims.iter().any(|claim| own.contains(&claim.name))) {
+    if seen
+        .objects
+        .claims
+        .known()
+        .is_ok_and(|claims| !claims.iter().any(|claim| own.contains(&claim.name)))
+    {
         return None;
     }
     // That of the others: all have the same pod template.
-    let read = memo.recovery.files.values().next().map(|disk| disk.datadir.clone());
-    let datadir = read.or_else(|| set.layout.mounts.first().map(|mount| mount.path.clone())).unwrap_or_default();
+    let read = memo
+        .recovery
+        .files
+        .values()
+        .next()
+        .map(|disk| disk.datadir.clone());
+    let datadir = read
+        .or_else(|| set.layout.mounts.first().map(|mount| mount.path.clone()))
+        .unwrap_or_default();
     let pod = seen.pod_name(ordinal);
     let claims = own.join(", ");
     let say = format!(
         "mark the data of {pod}, which was given up, as invalid, so that its server takes an SST (if the volume is lost for good, delete \
          the PVC {claims} and resume)"
     );
-    Some(Step::new(format!("mark {pod}"), say, Action::Reset { ordinal, datadir, pod: None }))
+    Some(Step::new(
+        format!("mark {pod}"),
+        say,
+        Action::Reset {
+            ordinal,
+            datadir,
+            pod: None,
+        },
+    ))
 }
 
 /// Every step from the members beside the bootstrap node to the full range, one ordinal at a time.
@@ -331,14 +554,23 @@ fn take_over(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
     while now != memo.range && now.replicas < memo.range.replicas {
         let more = now.replicas + 1;
         let (to, pod) = if now.start > memo.range.start {
-            (Range { start: now.start - 1, replicas: more }, Ordinal(now.start - 1))
+            (
+                Range {
+                    start: now.start - 1,
+                    replicas: more,
+                },
+                Ordinal(now.start - 1),
+            )
         } else {
             (now.with(more), Ordinal(now.start + now.replicas))
         };
         steps.extend(mark(seen, memo, pod));
         let pod = seen.pod_name(pod);
         let say = format!("let the StatefulSet start {pod}, and wait until it is Synced");
-        steps.push(Step { undo: None, ..Step::range(format!("start {pod}"), say, now, to) });
+        steps.push(Step {
+            undo: None,
+            ..Step::range(format!("start {pod}"), say, now, to)
+        });
         now = to;
     }
     steps
@@ -351,7 +583,11 @@ pub(super) fn afterwards(seen: &Snapshot, memo: &Memo) -> Vec<Step> {
         steps.push(Step::restore_when_scaled());
     }
     if !memo.recorded {
-        steps.push(Step::new("forget the stop", "remove the record of the stop", Action::Forget));
+        steps.push(Step::new(
+            "forget the stop",
+            "remove the record of the stop",
+            Action::Forget,
+        ));
     }
     steps
 }
@@ -359,10 +595,13 @@ pub(super) fn afterwards(seen: &Snapshot, memo: &Memo) -> Vec<Step> {
 /// After a second cluster was stopped, the operation continues only when the user resumes it.
 pub(super) fn second_cluster(seen: &Snapshot, step: &str) -> Refusal {
     let name = &seen.target.name;
-    Refusal::new(&rules::SECOND_CLUSTER, format!("a pod of {name} bootstrapped a second cluster and was stopped again"))
-        .because([format!("step: {step}")])
-        .plugin(&format!("status {name}"))
-        .plugin(&format!("operation resume {name}"))
+    Refusal::new(
+        &rules::SECOND_CLUSTER,
+        format!("a pod of {name} bootstrapped a second cluster and was stopped again"),
+    )
+    .because([format!("step: {step}")])
+    .plugin(&format!("status {name}"))
+    .plugin(&format!("operation resume {name}"))
 }
 
 /// The result of a start or a recovery.

@@ -28,7 +28,9 @@ pub struct RecoveryRequest {
 impl RecoveryRequest {
     pub(super) fn flags(&self) -> String {
         let holds = if self.holds { " --hold-traffic" } else { "" };
-        let members = self.members.map_or_else(String::new, |members| format!(" --replicas {members}"));
+        let members = self
+            .members
+            .map_or_else(String::new, |members| format!(" --replicas {members}"));
         format!("{holds}{members}")
     }
 
@@ -38,8 +40,13 @@ impl RecoveryRequest {
             Some(choice) => format!("galera bootstrap {}", choice.ordinal.pod(set)),
             None => format!("galera recover {set}"),
         };
-        let accepted = self.choice.as_ref().and_then(|choice| choice.accepted.as_ref());
-        let accepted = accepted.map_or_else(String::new, |loss| format!(" --accept-data-loss={}", loss.0));
+        let accepted = self
+            .choice
+            .as_ref()
+            .and_then(|choice| choice.accepted.as_ref());
+        let accepted = accepted.map_or_else(String::new, |loss| {
+            format!(" --accept-data-loss={}", loss.0)
+        });
         format!("{command}{}{accepted}", self.flags())
     }
 }
@@ -55,9 +62,12 @@ pub fn bootstrap_node(
     let pod = seen.pod_name(ordinal);
     let Some(candidate) = election.candidates.get(&ordinal) else {
         let summary = format!("{pod} has no data directory that could be bootstrapped");
-        return Err(Refusal::new(&rules::NOT_WHOLE_DATA, summary).plugin(&format!("galera grastate {}", seen.target.name)));
+        return Err(Refusal::new(&rules::NOT_WHOLE_DATA, summary)
+            .plugin(&format!("galera grastate {}", seen.target.name)));
     };
-    let cannot = || not_whole(seen, &pod, candidate).plugin(&format!("operation abort {}", seen.target.name));
+    let cannot = || {
+        not_whole(seen, &pod, candidate).plugin(&format!("operation abort {}", seen.target.name))
+    };
     if candidate.trust != Trust::Whole {
         return Err(cannot());
     }
@@ -68,29 +78,53 @@ pub fn bootstrap_node(
             &pod,
             members,
             election,
-            &[CandidateLoss::Unknown { of: election.unread().into_keys().collect() }],
+            &[CandidateLoss::Unknown {
+                of: election.unread().into_keys().collect(),
+            }],
         ));
     }
-    let Some(at) = candidate.electable() else { return Err(cannot()) };
-    let bootstrap_node = BootstrapNode { ordinal, state_uuid: at.uuid };
+    let Some(at) = candidate.electable() else {
+        return Err(cannot());
+    };
+    let bootstrap_node = BootstrapNode {
+        ordinal,
+        state_uuid: at.uuid,
+    };
     if candidate.losses.is_empty() {
         return Ok((bootstrap_node, None));
     }
     let loss = loss(seen, election, &candidate.losses);
-    if choice.accepted.as_ref().is_some_and(|accepted| accepted.is(&loss)) {
+    if choice
+        .accepted
+        .as_ref()
+        .is_some_and(|accepted| accepted.is(&loss))
+    {
         return Ok((bootstrap_node, Some(loss)));
     }
     Err(would_lose(seen, &pod, members, election, &candidate.losses))
 }
 
-fn would_lose(seen: &Snapshot, pod: &str, members: Option<u32>, election: &Election, losses: &[CandidateLoss]) -> Refusal {
+fn would_lose(
+    seen: &Snapshot,
+    pod: &str,
+    members: Option<u32>,
+    election: &Election,
+    losses: &[CandidateLoss],
+) -> Refusal {
     let summary = if election.unread().is_empty() {
         format!("a bootstrap of {pod} erases data that only other members have")
     } else {
-        format!("a bootstrap of {pod} erases data that only other members have, and data that could not be read")
+        format!(
+            "a bootstrap of {pod} erases data that only other members have, and data that could not be read"
+        )
     };
     Refusal::new(&rules::WOULD_LOSE, summary)
-        .because(losses.iter().flat_map(|lost| told(seen, election, lost)).collect::<Vec<_>>())
+        .because(
+            losses
+                .iter()
+                .flat_map(|lost| told(seen, election, lost))
+                .collect::<Vec<_>>(),
+        )
         .plugin(&format!("operation abort {}", seen.target.name))
         .plugin(&bootstrap(pod, members, &loss(seen, election, losses).0))
 }
@@ -103,15 +137,29 @@ fn bootstrap(pod: &str, members: Option<u32>, words: &str) -> String {
 /// Whether the loss of every data directory that could not be read was accepted, each by its own words.
 pub fn gives_up(seen: &Snapshot, choice: &Choice, election: &Election) -> bool {
     let accepted: Vec<&str> = choice.accepted.iter().flat_map(Loss::parts).collect();
-    let chosen = election.candidates.get(&choice.ordinal).is_some_and(|candidate| candidate.trust == Trust::Whole);
-    chosen && election.unread().keys().all(|ordinal| accepted.contains(&unread(seen, *ordinal).as_str()))
+    let chosen = election
+        .candidates
+        .get(&choice.ordinal)
+        .is_some_and(|candidate| candidate.trust == Trust::Whole);
+    chosen
+        && election
+            .unread()
+            .keys()
+            .all(|ordinal| accepted.contains(&unread(seen, *ordinal).as_str()))
 }
 
 /// The command that helps if the election failed because data could not be read: it names a member to bootstrap, and accepts that loss.
 pub fn way_out(seen: &Snapshot, members: Option<u32>, election: &Election) -> Option<String> {
-    let lost = CandidateLoss::Unknown { of: election.unread().into_keys().collect() };
-    let whole = election.candidates.iter().filter(|(_, candidate)| candidate.trust == Trust::Whole);
-    let (ordinal, _) = whole.max_by_key(|(ordinal, candidate)| (candidate.at().map(|at| at.seqno), Reverse(**ordinal)))?;
+    let lost = CandidateLoss::Unknown {
+        of: election.unread().into_keys().collect(),
+    };
+    let whole = election
+        .candidates
+        .iter()
+        .filter(|(_, candidate)| candidate.trust == Trust::Whole);
+    let (ordinal, _) = whole.max_by_key(|(ordinal, candidate)| {
+        (candidate.at().map(|at| at.seqno), Reverse(**ordinal))
+    })?;
     let words = loss(seen, election, &[lost]).0;
     (!words.is_empty()).then(|| bootstrap(&seen.pod_name(*ordinal), members, &words))
 }
@@ -119,27 +167,51 @@ pub fn way_out(seen: &Snapshot, members: Option<u32>, election: &Election) -> Op
 /// The words for data that could not be read contain the name of the volume, so that they fit neither another one nor its replacement.
 fn unread(seen: &Snapshot, ordinal: Ordinal) -> String {
     let set = &seen.objects.stateful_set;
-    let on_data =
-        |claim: &String| set.layout.mounts.first().is_some_and(|mount| claim.starts_with(&format!("{}-", mount.volume)));
-    let name = set.claims_of(ordinal).find(on_data).or_else(|| set.claims_of(ordinal).next());
-    let claim = seen.objects.claims.known().into_iter().flatten().find(|claim| Some(&claim.name) == name.as_ref());
-    let volume = claim.and_then(|claim| claim.volume.as_deref()).unwrap_or("no-volume");
+    let on_data = |claim: &String| {
+        set.layout
+            .mounts
+            .first()
+            .is_some_and(|mount| claim.starts_with(&format!("{}-", mount.volume)))
+    };
+    let name = set
+        .claims_of(ordinal)
+        .find(on_data)
+        .or_else(|| set.claims_of(ordinal).next());
+    let claim = seen
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .find(|claim| Some(&claim.name) == name.as_ref());
+    let volume = claim
+        .and_then(|claim| claim.volume.as_deref())
+        .unwrap_or("no-volume");
     format!("{}:unread:{volume}", seen.pod_name(ordinal))
 }
 
 /// The refusals that are known before anything is changed.
 pub fn unfit(seen: &Snapshot, choice: &Choice) -> Option<Refusal> {
     let pod = seen.pod_name(choice.ordinal);
-    if !Range::of(&seen.objects.stateful_set).ordinals().any(|ordinal| ordinal == choice.ordinal) {
+    if !Range::of(&seen.objects.stateful_set)
+        .ordinals()
+        .any(|ordinal| ordinal == choice.ordinal)
+    {
         return Some(not_one_of(seen, &pod).plugin(&format!("status {}", seen.target.name)));
     }
     let election = elect(seen, &BTreeMap::new());
-    let candidate = election.candidates.get(&choice.ordinal).filter(|candidate| matches!(candidate.trust, Trust::Never(_)))?;
+    let candidate = election
+        .candidates
+        .get(&choice.ordinal)
+        .filter(|candidate| matches!(candidate.trust, Trust::Never(_)))?;
     Some(not_whole(seen, &pod, candidate))
 }
 
 pub fn not_one_of(seen: &Snapshot, pod: &str) -> Refusal {
-    Refusal::new(&rules::NOT_WHOLE_DATA, format!("{pod} is not one of the pods of {}", seen.target.name))
+    Refusal::new(
+        &rules::NOT_WHOLE_DATA,
+        format!("{pod} is not one of the pods of {}", seen.target.name),
+    )
 }
 
 /// No accepted loss changes that: the data may be no database at all (safety A3).
@@ -150,15 +222,23 @@ fn not_whole(seen: &Snapshot, pod: &str, candidate: &Candidate) -> Refusal {
         Trust::Never(bars) => bars.iter().map(bar).collect(),
     };
     let name = &seen.target.name;
-    Refusal::new(&rules::NOT_WHOLE_DATA, format!("the data of {pod} cannot be used to bootstrap the cluster"))
-        .because(because)
-        .plugin(&format!("galera grastate {name}"))
+    Refusal::new(
+        &rules::NOT_WHOLE_DATA,
+        format!("the data of {pod} cannot be used to bootstrap the cluster"),
+    )
+    .because(because)
+    .plugin(&format!("galera grastate {name}"))
 }
 
 fn bar(bar: &Bar) -> String {
     match bar {
-        Bar::HalfCopy(marks) => format!("an interrupted SST left its data incomplete: {}", marks.join(", ")),
-        Bar::EmptyGrastate => "its first SST was never completed: grastate.dat has 0 bytes".to_owned(),
+        Bar::HalfCopy(marks) => format!(
+            "an interrupted SST left its data incomplete: {}",
+            marks.join(", ")
+        ),
+        Bar::EmptyGrastate => {
+            "its first SST was never completed: grastate.dat has 0 bytes".to_owned()
+        }
         Bar::ZeroUuid => "grastate.dat: zero UUID, so the data must not be trusted".to_owned(),
         Bar::NoGrastate => "grastate.dat: missing".to_owned(),
         Bar::DamagedGrastate(problem) => format!("grastate.dat: {problem}"),
@@ -170,12 +250,17 @@ fn bar(bar: &Bar) -> String {
 /// The words that accept exactly these losses: they contain positions or volumes, so that they fit no other.
 fn loss(seen: &Snapshot, election: &Election, losses: &[CandidateLoss]) -> Loss {
     let one = |lost: &CandidateLoss| match lost {
-        CandidateLoss::WriteSets { of, from, to } => vec![format!("{}:{from}-{to}", pods(seen, of))],
+        CandidateLoss::WriteSets { of, from, to } => {
+            vec![format!("{}:{from}-{to}", pods(seen, of))]
+        }
         CandidateLoss::History { uuid, of } => vec![format!("{}:{uuid}", pods(seen, of))],
         CandidateLoss::Unknown { of } => {
             let (hidden, known) = apart(election, of);
             let known = (!known.is_empty()).then(|| format!("{}:unknown", pods(seen, &known)));
-            known.into_iter().chain(hidden.keys().map(|ordinal| unread(seen, *ordinal))).collect()
+            known
+                .into_iter()
+                .chain(hidden.keys().map(|ordinal| unread(seen, *ordinal)))
+                .collect()
         }
     };
     Loss(losses.iter().flat_map(one).collect::<Vec<_>>().join("+"))
@@ -183,11 +268,18 @@ fn loss(seen: &Snapshot, election: &Election, losses: &[CandidateLoss]) -> Loss 
 
 fn told(seen: &Snapshot, election: &Election, lost: &CandidateLoss) -> Vec<String> {
     match lost {
-        CandidateLoss::WriteSets { of, from, to } => vec![format!("lost: write sets {from} to {to}, only on {}", pods(seen, of))],
-        CandidateLoss::History { uuid, of } => vec![format!("lost: all data with state UUID {uuid}, on {}", pods(seen, of))],
+        CandidateLoss::WriteSets { of, from, to } => vec![format!(
+            "lost: write sets {from} to {to}, only on {}",
+            pods(seen, of)
+        )],
+        CandidateLoss::History { uuid, of } => vec![format!(
+            "lost: all data with state UUID {uuid}, on {}",
+            pods(seen, of)
+        )],
         CandidateLoss::Unknown { of } => {
             let (hidden, known) = apart(election, of);
-            let say = |of: &str| format!("lost: data that only {of} may have; the position is unknown");
+            let say =
+                |of: &str| format!("lost: data that only {of} may have; the position is unknown");
             let known = (!known.is_empty()).then(|| say(&pods(seen, &known)));
             let hidden = hidden.into_iter().map(|(ordinal, why)| {
                 let pod = seen.pod_name(ordinal);
@@ -199,12 +291,28 @@ fn told(seen: &Snapshot, election: &Election, lost: &CandidateLoss) -> Vec<Strin
 }
 
 /// Those of `of` that could not be read, and those that could.
-fn apart(election: &Election, of: &BTreeSet<Ordinal>) -> (BTreeMap<Ordinal, Why>, BTreeSet<Ordinal>) {
+fn apart(
+    election: &Election,
+    of: &BTreeSet<Ordinal>,
+) -> (BTreeMap<Ordinal, Why>, BTreeSet<Ordinal>) {
     let unread = election.unread();
-    let known = of.iter().copied().filter(|ordinal| !unread.contains_key(ordinal)).collect();
-    (unread.into_iter().filter(|(ordinal, _)| of.contains(ordinal)).collect(), known)
+    let known = of
+        .iter()
+        .copied()
+        .filter(|ordinal| !unread.contains_key(ordinal))
+        .collect();
+    (
+        unread
+            .into_iter()
+            .filter(|(ordinal, _)| of.contains(ordinal))
+            .collect(),
+        known,
+    )
 }
 
 fn pods<'a>(seen: &Snapshot, of: impl IntoIterator<Item = &'a Ordinal>) -> String {
-    of.into_iter().map(|ordinal| seen.pod_name(*ordinal)).collect::<Vec<_>>().join(",")
+    of.into_iter()
+        .map(|ordinal| seen.pod_name(*ordinal))
+        .collect::<Vec<_>>()
+        .join(",")
 }

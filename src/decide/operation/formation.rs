@@ -52,33 +52,66 @@ impl Formation {
     ///
     /// # Errors
     /// It is unknown.
-    pub fn of(seen: &Snapshot, verb: &str, but: &BTreeSet<Ordinal>) -> Result<Result<Self, Refusal>, Why> {
+    pub fn of(
+        seen: &Snapshot,
+        verb: &str,
+        but: &BTreeSet<Ordinal>,
+    ) -> Result<Result<Self, Refusal>, Why> {
         let name = &seen.target.name;
         let not_this = |what: &str| {
-            Ok(Err(Refusal::new(&rules::NOT_THIS_KIND, format!("{name} is {what}")).plugin(&format!("status {name}"))))
+            Ok(Err(Refusal::new(
+                &rules::NOT_THIS_KIND,
+                format!("{name} is {what}"),
+            )
+            .plugin(&format!("status {name}"))))
         };
         match Topology::of(seen) {
-            Topology::Galera if seen.objects.stateful_set.replicas < 2 => Ok(Err(alone(seen, verb))),
+            Topology::Galera if seen.objects.stateful_set.replicas < 2 => {
+                Ok(Err(alone(seen, verb)))
+            }
             Topology::Galera => {
-                let ask = |ordinal| galera(seen, ordinal).map(|galera| galera.status.cluster_state_uuid);
-                let asked = seen.objects.stateful_set.wanted().filter(|ordinal| !but.contains(ordinal)).find_map(ask);
+                let ask =
+                    |ordinal| galera(seen, ordinal).map(|galera| galera.status.cluster_state_uuid);
+                let asked = seen
+                    .objects
+                    .stateful_set
+                    .wanted()
+                    .filter(|ordinal| !but.contains(ordinal))
+                    .find_map(ask);
                 match asked.filter(|uuid| !uuid.is_nil()) {
                     Some(state_uuid) => Ok(Ok(Self::Galera { state_uuid })),
-                    None => Err(Why::Failed("no member reports the state UUID of the cluster".to_owned())),
+                    None => Err(Why::Failed(
+                        "no member reports the state UUID of the cluster".to_owned(),
+                    )),
                 }
             }
-            Topology::Replication { primary: Primary::Pod(primary) } => {
-                let server = server(seen, primary)
-                    .ok_or_else(|| Why::Failed(format!("the primary {} does not respond", seen.pod_name(primary))))?;
-                Ok(Ok(Self::Replication { primary, writable: !server.read_only }))
+            Topology::Replication {
+                primary: Primary::Pod(primary),
+            } => {
+                let server = server(seen, primary).ok_or_else(|| {
+                    Why::Failed(format!(
+                        "the primary {} does not respond",
+                        seen.pod_name(primary)
+                    ))
+                })?;
+                Ok(Ok(Self::Replication {
+                    primary,
+                    writable: !server.read_only,
+                }))
             }
-            Topology::Replication { primary: Primary::Outside { .. } } if !is_chained(seen) => Ok(Ok(Self::Replicas)),
-            Topology::Replication { .. } => {
-                not_this("a replication cluster whose replicas do not all replicate from one primary in the StatefulSet")
-            }
+            Topology::Replication {
+                primary: Primary::Outside { .. },
+            } if !is_chained(seen) => Ok(Ok(Self::Replicas)),
+            Topology::Replication { .. } => not_this(
+                "a replication cluster whose replicas do not all replicate from one primary in the StatefulSet",
+            ),
             Topology::Single => Ok(Ok(Self::Single)),
-            Topology::Independent => not_this("no cluster: its servers do not replicate from each other"),
-            Topology::Unknown { .. } => Err(Why::Failed("the kind of cluster is unknown: too few servers respond".to_owned())),
+            Topology::Independent => {
+                not_this("no cluster: its servers do not replicate from each other")
+            }
+            Topology::Unknown { .. } => Err(Why::Failed(
+                "the kind of cluster is unknown: too few servers respond".to_owned(),
+            )),
         }
     }
 
@@ -113,16 +146,27 @@ impl Formation {
     ///
     /// # Errors
     /// As [`Self::whole`].
-    pub fn within(self, seen: &Snapshot, but: &BTreeSet<Ordinal>, behind: u64) -> Result<(), String> {
+    pub fn within(
+        self,
+        seen: &Snapshot,
+        but: &BTreeSet<Ordinal>,
+        behind: u64,
+    ) -> Result<(), String> {
         let range = Range::of(&seen.objects.stateful_set);
         if let Some(pod) = leaving(seen, range) {
-            return Err(format!("{} still exists, but its ordinal is not in the StatefulSet any more", pod.name));
+            return Err(format!(
+                "{} still exists, but its ordinal is not in the StatefulSet any more",
+                pod.name
+            ));
         }
         let is_judged = |ordinal: &Ordinal| match self {
             Self::Alone { ordinal: only } => *ordinal == only,
             Self::Galera { .. } | Self::Replication { .. } | Self::Replicas | Self::Single => true,
         };
-        let wanted: BTreeSet<Ordinal> = range.ordinals().filter(|ordinal| !but.contains(ordinal) && is_judged(ordinal)).collect();
+        let wanted: BTreeSet<Ordinal> = range
+            .ordinals()
+            .filter(|ordinal| !but.contains(ordinal) && is_judged(ordinal))
+            .collect();
         for ordinal in &wanted {
             serves(seen, *ordinal)?;
         }
@@ -165,16 +209,29 @@ impl Formation {
             Self::Galera { .. } | Self::Single | Self::Alone { .. } => return Ok(()),
         };
         let had = server(first, primary).map(|server| &server.gtid.binlog_pos);
-        let had = had.ok_or_else(|| format!("the GTID position of {} some seconds ago is unknown", first.pod_name(primary)))?;
+        let had = had.ok_or_else(|| {
+            format!(
+                "the GTID position of {} some seconds ago is unknown",
+                first.pod_name(primary)
+            )
+        })?;
         for (ordinal, _) in second.expected().filter(|(ordinal, _)| *ordinal != primary) {
-            let Some(replica) = server(second, ordinal).filter(|server| !server.is_delayed()) else { continue };
-            if had
-                .0
-                .values()
-                .any(|gtid| replica.gtid.slave_pos.0.get(&gtid.domain).is_none_or(|own| own.sequence < gtid.sequence))
-            {
+            let Some(replica) = server(second, ordinal).filter(|server| !server.is_delayed())
+            else {
+                continue;
+            };
+            if had.0.values().any(|gtid| {
+                replica
+                    .gtid
+                    .slave_pos
+                    .0
+                    .get(&gtid.domain)
+                    .is_none_or(|own| own.sequence < gtid.sequence)
+            }) {
                 let (name, source) = (second.pod_name(ordinal), second.pod_name(primary));
-                return Err(format!("{name} has not yet applied the transactions that {source} had some seconds ago"));
+                return Err(format!(
+                    "{name} has not yet applied the transactions that {source} had some seconds ago"
+                ));
             }
         }
         Ok(())
@@ -189,17 +246,40 @@ impl Formation {
         }
         let ordinals = BTreeSet::from([ordinal]);
         // A server that replicates from this one waits for it, and continues.
-        let leave = if self.is_replica(ordinal) { Leave::ToReturn } else { Leave::EitherWay };
-        let stop = StopScope { ordinals, nodes: false, load: Load::Burst, leave };
-        let beside = PodContext { budgets: Fact::Unknown(Why::NotAsked), volumes: Fact::Unknown(Why::NotAsked) };
+        let leave = if self.is_replica(ordinal) {
+            Leave::ToReturn
+        } else {
+            Leave::EitherWay
+        };
+        let stop = StopScope {
+            ordinals,
+            nodes: false,
+            load: Load::Burst,
+            leave,
+        };
+        let beside = PodContext {
+            budgets: Fact::Unknown(Why::NotAsked),
+            volumes: Fact::Unknown(Why::NotAsked),
+        };
         let decision = can_stop(seen, &stop, &beside);
-        let mut reasons = decision.whole.into_iter().chain(decision.pods.into_values().flatten());
-        reasons.find(|reason| reason.weight != Weight::Note).map(|reason| format!("{}: {}", seen.pod_name(ordinal), reason.text))
+        let mut reasons = decision
+            .whole
+            .into_iter()
+            .chain(decision.pods.into_values().flatten());
+        reasons
+            .find(|reason| reason.weight != Weight::Note)
+            .map(|reason| format!("{}: {}", seen.pod_name(ordinal), reason.text))
     }
 
     /// A restarted primary that is read-only, as its configuration says: it is made writable again if all others still replicate from it.
     fn opening(self, seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Step> {
-        let Self::Replication { primary, writable: true } = self else { return None };
+        let Self::Replication {
+            primary,
+            writable: true,
+        } = self
+        else {
+            return None;
+        };
         // If it was not restarted, another client made it read-only, perhaps for a switchover.
         if !restarted(&primary) {
             return None;
@@ -222,18 +302,27 @@ impl Formation {
     #[must_use]
     pub fn corrected(self, seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Step> {
         let opening = self.opening(seen, &restarted);
-        opening.or_else(|| self.closing(seen, &restarted)).or_else(|| waits_again(seen))
+        opening
+            .or_else(|| self.closing(seen, &restarted))
+            .or_else(|| waits_again(seen))
     }
 
     /// The same as a forecast: the options of its server show whether it starts read-only.
     #[must_use]
     pub fn will_make_writable(self, seen: &Snapshot) -> Option<Step> {
-        let Self::Replication { primary, writable: true } = self else { return None };
+        let Self::Replication {
+            primary,
+            writable: true,
+        } = self
+        else {
+            return None;
+        };
         if manager::sets_roles(seen) {
             return None;
         }
         let files = seen.members.get(&primary)?.files.known().ok();
-        (files.and_then(|disk| disk.starts_read_only) != Some(false)).then(|| make_writable(seen, primary))
+        (files.and_then(|disk| disk.starts_read_only) != Some(false))
+            .then(|| make_writable(seen, primary))
     }
 }
 
@@ -242,23 +331,38 @@ fn alone(seen: &Snapshot, verb: &str) -> Refusal {
     let set = &seen.objects.stateful_set;
     let (name, container) = (&set.name, &set.layout.container);
     let upgrades = verb == "upgrade";
-    let instead = if upgrades { "change its image and recover it" } else { "stop and start it" };
-    let summary =
-        format!("{name} is a Galera cluster of one member, which after its {verb} would find no other member: {instead} instead");
+    let instead = if upgrades {
+        "change its image and recover it"
+    } else {
+        "stop and start it"
+    };
+    let summary = format!(
+        "{name} is a Galera cluster of one member, which after its {verb} would find no other member: {instead} instead"
+    );
     let refusal = Refusal::new(&rules::NOT_THIS_KIND, summary);
     if upgrades {
         // `start` brings back what was stopped, with the image that it had.
-        refusal.kubectl(&format!("set image statefulset/{name} {container}=IMAGE")).plugin(&format!("galera recover {name}"))
+        refusal
+            .kubectl(&format!("set image statefulset/{name} {container}=IMAGE"))
+            .plugin(&format!("galera recover {name}"))
     } else {
-        refusal.plugin(&format!("stop {name}")).plugin(&format!("start {name}"))
+        refusal
+            .plugin(&format!("stop {name}"))
+            .plugin(&format!("start {name}"))
     }
 }
 
 /// Makes a primary writable again.
 pub fn make_writable(seen: &Snapshot, primary: Ordinal) -> Step {
     let pod = seen.pod_name(primary);
-    let say = format!("make {pod} writable again: its configuration starts it read-only, and all others still replicate from it");
-    Step::new(format!("open {pod}"), say, Action::MakeWritable { ordinal: primary })
+    let say = format!(
+        "make {pod} writable again: its configuration starts it read-only, and all others still replicate from it"
+    );
+    Step::new(
+        format!("open {pod}"),
+        say,
+        Action::MakeWritable { ordinal: primary },
+    )
 }
 
 pub fn server(seen: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
@@ -268,50 +372,92 @@ pub fn server(seen: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
 /// Whether its server responds.
 fn serves(seen: &Snapshot, ordinal: Ordinal) -> Result<(), String> {
     let name = seen.pod_name(ordinal);
-    let member = seen.members.get(&ordinal).filter(|member| member.pod.is_some());
+    let member = seen
+        .members
+        .get(&ordinal)
+        .filter(|member| member.pod.is_some());
     let member = member.ok_or_else(|| format!("{name} has no pod yet"))?;
-    if member.pod.as_ref().is_some_and(|pod| pod.deletion.is_some()) {
+    if member
+        .pod
+        .as_ref()
+        .is_some_and(|pod| pod.deletion.is_some())
+    {
         return Err(format!("{name} is stopping"));
     }
     if let Some(why) = member.pod.as_ref().and_then(|pod| pod.unscheduled.as_ref()) {
         return Err(format!("{name} cannot be scheduled: {why}"));
     }
-    member.server.known().map(drop).map_err(|why| format!("{name}: {why}"))
+    member
+        .server
+        .known()
+        .map(drop)
+        .map_err(|why| format!("{name}: {why}"))
 }
 
 fn ready(seen: &Snapshot, ordinal: Ordinal) -> Result<(), String> {
-    let ready = seen.members.get(&ordinal).and_then(|member| member.pod.as_ref()).is_some_and(|pod| pod.ready);
-    if ready { Ok(()) } else { Err(format!("{} is not Ready yet", seen.pod_name(ordinal))) }
+    let ready = seen
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.pod.as_ref())
+        .is_some_and(|pod| pod.ready);
+    if ready {
+        Ok(())
+    } else {
+        Err(format!("{} is not Ready yet", seen.pod_name(ordinal)))
+    }
 }
 
 /// Whether every replica replicates from the primary, directly or through another replica. Running threads and a lag of 0 do not prove
 /// that: its source may be another server.
 pub fn lead_to(seen: &Snapshot, primary: Ordinal) -> Result<(), String> {
     match Topology::of(seen) {
-        Topology::Replication { primary: Primary::Pod(found) } if found == primary => Ok(()),
-        _ => Err(format!("not every replica replicates from {} now", seen.pod_name(primary))),
+        Topology::Replication {
+            primary: Primary::Pod(found),
+        } if found == primary => Ok(()),
+        _ => Err(format!(
+            "not every replica replicates from {} now",
+            seen.pod_name(primary)
+        )),
     }
 }
 
 /// Whether a server of the StatefulSet replicates from another one of the same.
 fn is_chained(seen: &Snapshot) -> bool {
     let sources = |ordinal: Ordinal, server: &Server| -> Vec<Source> {
-        server.channels.iter().map(|channel| source_of(seen, ordinal, channel)).collect()
+        server
+            .channels
+            .iter()
+            .map(|channel| source_of(seen, ordinal, channel))
+            .collect()
     };
     let of_set = |source: &Source| matches!(source, Source::Pod(_));
-    seen.expected().any(|(ordinal, _)| server(seen, ordinal).is_some_and(|server| sources(ordinal, server).iter().any(of_set)))
+    seen.expected().any(|(ordinal, _)| {
+        server(seen, ordinal).is_some_and(|server| sources(ordinal, server).iter().any(of_set))
+    })
 }
 
 /// The first replica that has not applied, at the second check, what it had received at the first one. What a primary outside of the
 /// StatefulSet has written cannot be seen.
 #[must_use]
 pub fn received(first: &Snapshot, second: &Snapshot) -> Option<String> {
-    second.expected().map(|(ordinal, _)| ordinal).find_map(|ordinal| {
-        let (before, now) = (server(first, ordinal)?, server(second, ordinal).filter(|server| !server.is_delayed())?);
-        let channel = before.channels.iter().find(|channel| !now.gtid.slave_pos.covers(&channel.gtid_io_pos))?;
-        let (name, received) = (second.pod_name(ordinal), &channel.gtid_io_pos);
-        Some(format!("{name} is at {} and has not applied {received} yet", now.gtid.slave_pos))
-    })
+    second
+        .expected()
+        .map(|(ordinal, _)| ordinal)
+        .find_map(|ordinal| {
+            let (before, now) = (
+                server(first, ordinal)?,
+                server(second, ordinal).filter(|server| !server.is_delayed())?,
+            );
+            let channel = before
+                .channels
+                .iter()
+                .find(|channel| !now.gtid.slave_pos.covers(&channel.gtid_io_pos))?;
+            let (name, received) = (second.pod_name(ordinal), &channel.gtid_io_pos);
+            Some(format!(
+                "{name} is at {} and has not applied {received} yet",
+                now.gtid.slave_pos
+            ))
+        })
 }
 
 /// Whether it replicates from the primary, and accepts no writes of its own unless its configuration says so.
@@ -321,16 +467,23 @@ fn follows(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<(), St
 
 fn replicates(seen: &Snapshot, ordinal: Ordinal, source: &str) -> Result<(), String> {
     let name = seen.pod_name(ordinal);
-    let Some(replica) = server(seen, ordinal) else { return Err(format!("{name} does not respond")) };
+    let Some(replica) = server(seen, ordinal) else {
+        return Err(format!("{name} does not respond"));
+    };
     if replica.channels.is_empty() {
         return Err(format!("{name} does not replicate from any server"));
     }
     if let Some(channel) = replica.channels.iter().find(|channel| !channel.runs()) {
-        return Err(format!("replication from {source} does not run on {name}{}", channel.because()));
+        return Err(format!(
+            "replication from {source} does not run on {name}{}",
+            channel.because()
+        ));
     }
     // One that is writable by its configuration was so before, or else its restart was refused.
     if !replica.read_only && !starts_writable(seen, ordinal) {
-        return Err(format!("{name} accepts writes, although {source} is the primary"));
+        return Err(format!(
+            "{name} accepts writes, although {source} is the primary"
+        ));
     }
     Ok(())
 }
@@ -346,7 +499,10 @@ pub fn keeps_up(seen: &Snapshot, ordinal: Ordinal, behind: u64) -> Result<(), St
 /// The lag of a replica in seconds, without channels that are delayed on purpose.
 #[must_use]
 pub fn lag(seen: &Snapshot, ordinal: Ordinal) -> Option<u64> {
-    let channels = server(seen, ordinal)?.channels.iter().filter(|channel| channel.delay_seconds == 0);
+    let channels = server(seen, ordinal)?
+        .channels
+        .iter()
+        .filter(|channel| channel.delay_seconds == 0);
     channels.filter_map(|channel| channel.lag_seconds).max()
 }
 
@@ -355,10 +511,13 @@ pub(super) fn leads(seen: &Snapshot, primary: Ordinal, writable: bool) -> Result
     let name = seen.pod_name(primary);
     match server(seen, primary) {
         None => Err(format!("{name} does not respond")),
-        Some(server) if !server.channels.is_empty() => Err(format!("the primary {name} replicates from another server now")),
-        Some(server) if server.read_only == writable => {
-            Err(format!("the primary {name} is {}", if writable { "read-only" } else { "writable" }))
-        }
+        Some(server) if !server.channels.is_empty() => Err(format!(
+            "the primary {name} replicates from another server now"
+        )),
+        Some(server) if server.read_only == writable => Err(format!(
+            "the primary {name} is {}",
+            if writable { "read-only" } else { "writable" }
+        )),
         Some(_) => Ok(()),
     }
 }
@@ -380,14 +539,25 @@ pub fn does_not_start(seen: &Snapshot, ordinal: Ordinal) -> Option<String> {
     let pod = member.pod.as_ref().filter(|pod| pod.deletion.is_none())?;
     let waits = |state: &ContainerState| match state {
         ContainerState::Waiting { reason, message } if LASTING.contains(&reason.as_str()) => {
-            Some(if message.is_empty() { reason.clone() } else { format!("{reason} ({message})") })
+            Some(if message.is_empty() {
+                reason.clone()
+            } else {
+                format!("{reason} ({message})")
+            })
         }
         _ => None,
     };
     let containers = pod.init_containers.iter().chain(&pod.containers);
-    let state = containers.into_iter().find_map(|container| waits(&container.state))?;
+    let state = containers
+        .into_iter()
+        .find_map(|container| waits(&container.state))?;
     // How the container ended last says more than why it waits.
     let end = database(seen, member).and_then(|container| container.last_end.as_ref());
-    let end = end.map_or_else(String::new, |end| format!("; it ended with exit code {} ({})", end.exit_code, end.reason));
+    let end = end.map_or_else(String::new, |end| {
+        format!(
+            "; it ended with exit code {} ({})",
+            end.exit_code, end.reason
+        )
+    });
     Some(format!("{state}{end}"))
 }

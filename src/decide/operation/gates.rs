@@ -32,7 +32,10 @@ pub const JOIN: Duration = Duration::from_secs(3600);
 
 /// A wait.
 pub fn wait(why: impl Into<String>, limit: Duration) -> Decision {
-    Decision::Wait { why: why.into(), limit }
+    Decision::Wait {
+        why: why.into(),
+        limit,
+    }
 }
 
 /// Whether every required fact is known.
@@ -40,7 +43,9 @@ pub fn wait(why: impl Into<String>, limit: Duration) -> Decision {
 /// # Errors
 /// Why one of them is not.
 pub fn observed(seen: &Snapshot) -> Result<(), Why> {
-    let Some(gap) = unobserved(seen).needed.into_iter().next() else { return Ok(()) };
+    let Some(gap) = unobserved(seen).needed.into_iter().next() else {
+        return Ok(());
+    };
     Err(match (gap.pod, gap.why) {
         (None, why) | (_, why @ Why::Forbidden(_)) => why,
         (Some(pod), why) => Why::Failed(format!("{pod}: {why}")),
@@ -60,8 +65,14 @@ pub fn together(seen: &Snapshot, members: &BTreeSet<Ordinal>, history: Uuid) -> 
 ///
 /// # Errors
 /// As [`together`].
-pub fn together_or_arbitrated(seen: &Snapshot, members: &BTreeSet<Ordinal>, history: Uuid) -> Result<(), String> {
-    gathered(seen, members, history, |who| who == OtherMemberKind::Arbitrator)
+pub fn together_or_arbitrated(
+    seen: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    history: Uuid,
+) -> Result<(), String> {
+    gathered(seen, members, history, |who| {
+        who == OtherMemberKind::Arbitrator
+    })
 }
 
 fn gathered(
@@ -82,21 +93,35 @@ fn gathered(
         return Err(match other.who {
             OtherMemberKind::Arbitrator => "an arbitrator (garbd) is in the group".to_owned(),
             OtherMemberKind::Unresponsive(ordinal) | OtherMemberKind::Elsewhere(ordinal) => {
-                format!("the others still count {} as a member", seen.pod_name(ordinal))
+                format!(
+                    "the others still count {} as a member",
+                    seen.pod_name(ordinal)
+                )
             }
             OtherMemberKind::Stranger => {
-                format!("{} ({}) is in the group, and is not a pod of the StatefulSet", other.name, other.address)
+                format!(
+                    "{} ({}) is in the group, and is not a pod of the StatefulSet",
+                    other.name, other.address
+                )
             }
         });
     }
     if one.ordinals == *members {
         Ok(())
     } else {
-        let names =
-            |set: BTreeSet<&Ordinal>| set.into_iter().map(|ordinal| seen.pod_name(*ordinal)).collect::<Vec<_>>().join(", ");
+        let names = |set: BTreeSet<&Ordinal>| {
+            set.into_iter()
+                .map(|ordinal| seen.pod_name(*ordinal))
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
         let more = names(one.ordinals.difference(members).collect());
         let fewer = names(members.difference(&one.ordinals).collect());
-        Err(if more.is_empty() { format!("{fewer} is not in the primary component") } else { format!("{more} has not left yet") })
+        Err(if more.is_empty() {
+            format!("{fewer} is not in the primary component")
+        } else {
+            format!("{more} has not left yet")
+        })
     }
 }
 
@@ -106,17 +131,29 @@ fn gathered(
 /// What is missing, in words that follow "waiting: ".
 pub fn synced(seen: &Snapshot, ordinal: Ordinal, history: Uuid) -> Result<(), String> {
     let name = seen.pod_name(ordinal);
-    let member = seen.members.get(&ordinal).ok_or_else(|| format!("{name} has no pod yet"))?;
+    let member = seen
+        .members
+        .get(&ordinal)
+        .ok_or_else(|| format!("{name} has no pod yet"))?;
     // The bootstrap pod has another name than the member whose volume it uses.
     let name = member.pod.as_ref().map_or(name, |pod| pod.name.clone());
-    let server = member.server.known().map_err(|why| format!("{name}: {why}"))?;
-    let galera = server.galera.as_ref().ok_or_else(|| format!("{name} runs without Galera"))?;
+    let server = member
+        .server
+        .known()
+        .map_err(|why| format!("{name}: {why}"))?;
+    let galera = server
+        .galera
+        .as_ref()
+        .ok_or_else(|| format!("{name} runs without Galera"))?;
     let status = &galera.status;
     if status.cluster_status != ClusterStatus::Primary {
         return Err(format!("{name} is in no primary component"));
     }
     if status.cluster_state_uuid != history || status.local_state_uuid != history {
-        return Err(format!("{name} has the state UUID {}, not {history}", status.cluster_state_uuid));
+        return Err(format!(
+            "{name} has the state UUID {}, not {history}",
+            status.cluster_state_uuid
+        ));
     }
     if status.local_state != LocalState::Synced || !status.ready {
         return Err(format!("{name} is {}", status.state_comment));
@@ -132,10 +169,16 @@ pub fn synced(seen: &Snapshot, ordinal: Ordinal, history: Uuid) -> Result<(), St
 
 /// A member that bootstrapped a cluster of its own after its restart, instead of joining the others, perhaps by its start script. Its view
 /// names no other member, which a network partition does not cause.
-pub fn bootstrapped_apart(seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Refusal> {
+pub fn bootstrapped_apart(
+    seen: &Snapshot,
+    restarted: impl Fn(&Ordinal) -> bool,
+) -> Option<Refusal> {
     let groups = Groups::of(seen);
-    let mut apart = groups.primaries().filter(|one| one.ordinals.len() == 1 && one.others.is_empty());
-    let ordinal = *apart.find_map(|one| one.ordinals.first().filter(|ordinal| restarted(ordinal)))?;
+    let mut apart = groups
+        .primaries()
+        .filter(|one| one.ordinals.len() == 1 && one.others.is_empty());
+    let ordinal =
+        *apart.find_map(|one| one.ordinals.first().filter(|ordinal| restarted(ordinal)))?;
     (groups.primaries().count() > 1).then(|| {
         let (name, pod) = (&seen.target.name, seen.pod_name(ordinal));
         let summary = format!("{pod} bootstrapped a cluster of its own after its restart, instead of joining the others");
@@ -150,16 +193,30 @@ pub fn bootstrapped_apart(seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool)
 /// # Errors
 /// There is no reason against it, but a required fact is not known.
 pub fn against(seen: &Snapshot, stop: &StopScope) -> Result<Vec<String>, Why> {
-    let beside = PodContext { budgets: Fact::Unknown(Why::NotAsked), volumes: Fact::Unknown(Why::NotAsked) };
+    let beside = PodContext {
+        budgets: Fact::Unknown(Why::NotAsked),
+        volumes: Fact::Unknown(Why::NotAsked),
+    };
     let decision = can_stop(seen, stop, &beside);
     let whole = decision.whole.iter().map(|reason| (None, reason));
-    let all =
-        || whole.clone().chain(decision.pods.iter().flat_map(|(pod, reasons)| reasons.iter().map(move |one| (Some(pod), one))));
-    let told = |(pod, reason): (Option<&Ordinal>, &StopReason)| match pod.filter(|_| stop.ordinals.len() > 1) {
+    let all = || {
+        whole.clone().chain(
+            decision
+                .pods
+                .iter()
+                .flat_map(|(pod, reasons)| reasons.iter().map(move |one| (Some(pod), one))),
+        )
+    };
+    let told = |(pod, reason): (Option<&Ordinal>, &StopReason)| match pod
+        .filter(|_| stop.ordinals.len() > 1)
+    {
         Some(pod) => format!("{}: {}", seen.pod_name(*pod), reason.text),
         None => reason.text.clone(),
     };
-    let against: Vec<String> = all().filter(|(_, reason)| reason.weight == Weight::Against).map(told).collect();
+    let against: Vec<String> = all()
+        .filter(|(_, reason)| reason.weight == Weight::Against)
+        .map(told)
+        .collect();
     match all().find(|(_, reason)| reason.weight == Weight::Unknown) {
         Some(unknown) if against.is_empty() => Err(Why::Failed(told(unknown))),
         _ => Ok(against),
@@ -170,7 +227,13 @@ pub fn against(seen: &Snapshot, stop: &StopScope) -> Result<Vec<String>, Why> {
 /// it gives up, and has nothing to close.
 pub fn grace(member: &Member) -> Option<u32> {
     // A server that hangs may have open databases, and some file systems do not report their locks.
-    let listens_nowhere = matches!(&member.server, Fact::Unknown(Why::NoSql { obstacle: Obstacle::NoSocket, .. }));
+    let listens_nowhere = matches!(
+        &member.server,
+        Fact::Unknown(Why::NoSql {
+            obstacle: Obstacle::NoSocket,
+            ..
+        })
+    );
     let waits = listens_nowhere && member.files.known().is_ok_and(|disk| disk.unopened);
     waits.then_some(1)
 }
@@ -178,18 +241,35 @@ pub fn grace(member: &Member) -> Option<u32> {
 /// Whether a member is seen on its way to Synced, and every server that is not is seen to be starting. If all are Synced at the next check,
 /// a message has reached every member in between.
 pub fn is_joining(seen: &Snapshot) -> bool {
-    let starts =
-        |why: &Why| matches!(why, Why::NotRunning(_) | Why::NoSql { obstacle: Obstacle::NoSocket | Obstacle::Starting, .. });
+    let starts = |why: &Why| {
+        matches!(
+            why,
+            Why::NotRunning(_)
+                | Why::NoSql {
+                    obstacle: Obstacle::NoSocket | Obstacle::Starting,
+                    ..
+                }
+        )
+    };
     let servers = || seen.expected().map(|(_, member)| member.server.known());
-    let is_synced = |server: &Server| server.galera.as_ref().is_some_and(|galera| galera.status.is_synced());
-    servers().all(|server| server.map_or_else(starts, |_| true)) && servers().any(|server| !server.is_ok_and(is_synced))
+    let is_synced = |server: &Server| {
+        server
+            .galera
+            .as_ref()
+            .is_some_and(|galera| galera.status.is_synced())
+    };
+    servers().all(|server| server.map_or_else(starts, |_| true))
+        && servers().any(|server| !server.is_ok_and(is_synced))
 }
 
 /// Whether the pod has to be deleted; also one that is stopping already, but has a longer grace period than it needs.
 pub fn is_to_delete(seen: &Snapshot, member: &Member) -> bool {
     const SOON: Duration = Duration::from_secs(3);
     let goes_soon = |pod: &Pod| pod.deletion.is_some_and(|until| until <= seen.taken + SOON);
-    member.pod.as_ref().is_some_and(|pod| pod.deletion.is_none() || (grace(member).is_some() && !goes_soon(pod)))
+    member
+        .pod
+        .as_ref()
+        .is_some_and(|pod| pod.deletion.is_none() || (grace(member).is_some() && !goes_soon(pod)))
 }
 
 /// What the server of one ordinal reports about Galera.
@@ -203,14 +283,23 @@ pub fn galera(seen: &Snapshot, ordinal: Ordinal) -> Option<&Galera> {
 /// The controller has not acted on the last change yet, so the pods may be from before it.
 pub fn unobserved_change(seen: &Snapshot) -> Option<Decision> {
     let set = &seen.objects.stateful_set;
-    (set.observed_generation < set.generation)
-        .then(|| wait("the StatefulSet controller has not seen the last change yet", CONTROLLER))
+    (set.observed_generation < set.generation).then(|| {
+        wait(
+            "the StatefulSet controller has not seen the last change yet",
+            CONTROLLER,
+        )
+    })
 }
 
 /// A pod outside of the range, which the controller is about to stop.
 pub fn leaving(seen: &Snapshot, range: Range) -> Option<&Pod> {
-    let outside = seen.members.iter().filter(|(ordinal, _)| !range.ordinals().any(|wanted| wanted == **ordinal));
-    outside.filter_map(|(_, member)| member.pod.as_ref()).next_back()
+    let outside = seen
+        .members
+        .iter()
+        .filter(|(ordinal, _)| !range.ordinals().any(|wanted| wanted == **ordinal));
+    outside
+        .filter_map(|(_, member)| member.pod.as_ref())
+        .next_back()
 }
 
 /// The refusal if another client changed what this operation relies on, or the wait if the controller has not seen the last change.
@@ -227,7 +316,10 @@ pub fn changed_outside(seen: &Snapshot, memo: &Memo) -> Option<Decision> {
         return Some(wait);
     }
     (set.update_revision != memo.revision).then(|| {
-        let summary = format!("another client changed the pod template of {} during this operation", seen.target.name);
+        let summary = format!(
+            "another client changed the pod template of {} during this operation",
+            seen.target.name
+        );
         Decision::Refuse(Refusal::new(&rules::CHANGED_OUTSIDE, summary).because([
             format!("status.updateRevision at the beginning: {}", memo.revision),
             format!("status.updateRevision now: {}", set.update_revision),
@@ -237,7 +329,12 @@ pub fn changed_outside(seen: &Snapshot, memo: &Memo) -> Option<Decision> {
 
 fn other_range(seen: &Snapshot, memo: &Memo, now: Range) -> Refusal {
     let wrote = memo.ranges.last().copied().unwrap_or(memo.range);
-    let told = |range: Range| format!("replicas {}, ordinals.start {}", range.replicas, range.start);
+    let told = |range: Range| {
+        format!(
+            "replicas {}, ordinals.start {}",
+            range.replicas, range.start
+        )
+    };
     let name = &seen.target.name;
     let refusal = Refusal::new(
         &rules::CHANGED_OUTSIDE,
@@ -248,7 +345,10 @@ fn other_range(seen: &Snapshot, memo: &Memo, now: Range) -> Refusal {
     // by now, and may be the running cluster.
     let checks = memo.recovery.elects() && !memo.bootstrapped;
     let refusal = if now.start == wrote.start && !checks {
-        refusal.kubectl(&format!("scale statefulset/{name} --replicas={}", wrote.replicas))
+        refusal.kubectl(&format!(
+            "scale statefulset/{name} --replicas={}",
+            wrote.replicas
+        ))
     } else {
         refusal
     };
@@ -272,12 +372,29 @@ mod tests {
     }
 
     #[test]
-    fn only_a_server_that_is_seen_to_wait_stops_within_a_second_and_proves_something_when_it_joins() {
-        let no_socket = Why::NoSql { obstacle: Obstacle::NoSocket, message: String::new() };
-        let unresponsive = Why::NoSql { obstacle: Obstacle::Unresponsive, message: String::new() };
-        for (why, waits) in [(no_socket, true), (unresponsive, false), (Why::TimedOut(Duration::from_secs(3)), false)] {
+    fn only_a_server_that_is_seen_to_wait_stops_within_a_second_and_proves_something_when_it_joins()
+    {
+        let no_socket = Why::NoSql {
+            obstacle: Obstacle::NoSocket,
+            message: String::new(),
+        };
+        let unresponsive = Why::NoSql {
+            obstacle: Obstacle::Unresponsive,
+            message: String::new(),
+        };
+        for (why, waits) in [
+            (no_socket, true),
+            (unresponsive, false),
+            (Why::TimedOut(Duration::from_secs(3)), false),
+        ] {
             let seen = with(why);
-            assert_eq!((grace(&seen.members[&Ordinal(2)]).is_some(), is_joining(&seen)), (waits, waits));
+            assert_eq!(
+                (
+                    grace(&seen.members[&Ordinal(2)]).is_some(),
+                    is_joining(&seen)
+                ),
+                (waits, waits)
+            );
         }
         assert!(!is_joining(&healthy_galera()));
     }

@@ -36,12 +36,24 @@ pub struct ByHand {
 #[must_use]
 pub fn by_hand(seen: &Snapshot, journal: Option<&Journal>) -> ByHand {
     let operation = journal.and_then(|journal| journal.current.as_ref());
-    let mut state: Vec<String> = operation.map_or_else(|| now(seen), |operation| changed(seen, operation));
-    state.extend(seen.members.iter().map(|(ordinal, member)| pod(seen, *ordinal, member)));
+    let mut state: Vec<String> =
+        operation.map_or_else(|| now(seen), |operation| changed(seen, operation));
+    state.extend(
+        seen.members
+            .iter()
+            .map(|(ordinal, member)| pod(seen, *ordinal, member)),
+    );
     // That of a restore names the commands that this one replaces.
     let is_other = |operation: &&Operation| !matches!(operation.task, Task::Restoring(_));
-    state.extend(operation.filter(is_other).and_then(|operation| operation.left_closed(seen)));
-    let mut guide = Guide { seen, commands: Vec::new() };
+    state.extend(
+        operation
+            .filter(is_other)
+            .and_then(|operation| operation.left_closed(seen)),
+    );
+    let mut guide = Guide {
+        seen,
+        commands: Vec::new(),
+    };
     let stopped = journal.is_some_and(|journal| journal.valid_stop().is_some());
     match operation.map(|operation| (&operation.task, operation.memo.range.replicas.to_string())) {
         Some((Task::Replacing(replacing), members)) if replacing.is_incomplete() => {
@@ -62,7 +74,10 @@ pub fn by_hand(seen: &Snapshot, journal: Option<&Journal>) -> ByHand {
         guide.rest(operation);
     }
     guide.plugin(&["status", &seen.target.name]);
-    ByHand { state, commands: guide.commands }
+    ByHand {
+        state,
+        commands: guide.commands,
+    }
 }
 
 fn now(seen: &Snapshot) -> Vec<String> {
@@ -83,11 +98,23 @@ const fn when_scaled(deletes: bool) -> &'static str {
 fn changed(seen: &Snapshot, operation: &Operation) -> Vec<String> {
     let (set, before) = (&seen.objects.stateful_set, operation.memo.range);
     let field = |name: &str, now: String, before: String| {
-        if now == before { format!("{name}: {now}, as before") } else { format!("{name}: {now}; before: {before}") }
+        if now == before {
+            format!("{name}: {now}, as before")
+        } else {
+            format!("{name}: {now}; before: {before}")
+        }
     };
     let mut lines = vec![
-        field("replicas", set.replicas.to_string(), before.replicas.to_string()),
-        field("ordinals.start", set.start.to_string(), before.start.to_string()),
+        field(
+            "replicas",
+            set.replicas.to_string(),
+            before.replicas.to_string(),
+        ),
+        field(
+            "ordinals.start",
+            set.start.to_string(),
+            before.start.to_string(),
+        ),
         field(
             "whenScaled",
             when_scaled(set.deletes_claims_when_scaled).to_owned(),
@@ -95,7 +122,8 @@ fn changed(seen: &Snapshot, operation: &Operation) -> Vec<String> {
         ),
     ];
     if let Some((from, to)) = operation.begun.iter().find_map(|step| step.act.rollout()) {
-        let partition = super::action::Rollout::of(seen).map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
+        let partition = super::action::Rollout::of(seen)
+            .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
         lines.push(field("image", set.layout.image.clone(), from.image.clone()));
         lines.push(field("partition", partition, from.partition.to_string()));
         lines.push(format!("image that was to be rolled out: {}", to.image));
@@ -103,18 +131,35 @@ fn changed(seen: &Snapshot, operation: &Operation) -> Vec<String> {
     if let Task::Restoring(restoring) = &operation.task
         && restoring.is_incomplete()
     {
-        lines.push(format!("databases {}: may be incomplete; before: as in {}", restoring.names(), restoring.save_to));
+        lines.push(format!(
+            "databases {}: may be incomplete; before: as in {}",
+            restoring.names(),
+            restoring.save_to
+        ));
     }
     if let Task::Replacing(replacing) = &operation.task {
-        let partial = "data directories: may be partly replaced, so that no server must start on them";
-        lines.extend(replacing.is_incomplete().then(|| partial.to_owned()).into_iter().chain(operation.task.remarks(seen)));
+        let partial =
+            "data directories: may be partly replaced, so that no server must start on them";
+        lines.extend(
+            replacing
+                .is_incomplete()
+                .then(|| partial.to_owned())
+                .into_iter()
+                .chain(operation.task.remarks(seen)),
+        );
     }
     let text = |state: &Option<Grastate>| {
         state.as_ref().map_or_else(
             || "none".to_owned(),
             |state| {
-                let seqno = state.seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
-                format!("{}:{seqno}, safe_to_bootstrap {}", state.uuid, u8::from(state.safe_to_bootstrap == Some(true)))
+                let seqno = state
+                    .seqno
+                    .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+                format!(
+                    "{}:{seqno}, safe_to_bootstrap {}",
+                    state.uuid,
+                    u8::from(state.safe_to_bootstrap == Some(true))
+                )
             },
         )
     };
@@ -135,8 +180,13 @@ fn changed(seen: &Snapshot, operation: &Operation) -> Vec<String> {
 }
 
 fn pod(seen: &Snapshot, ordinal: Ordinal, member: &Member) -> String {
-    let Some(pod) = &member.pod else { return format!("{}: no pod", seen.pod_name(ordinal)) };
-    let container = pod.containers.iter().find(|container| container.name == seen.objects.stateful_set.layout.container);
+    let Some(pod) = &member.pod else {
+        return format!("{}: no pod", seen.pod_name(ordinal));
+    };
+    let container = pod
+        .containers
+        .iter()
+        .find(|container| container.name == seen.objects.stateful_set.layout.container);
     let runs = match container.map(|container| &container.state) {
         Some(ContainerState::Running { .. }) => "running".to_owned(),
         Some(ContainerState::Terminated(end)) => format!("ended with exit code {}", end.exit_code),
@@ -144,7 +194,10 @@ fn pod(seen: &Snapshot, ordinal: Ordinal, member: &Member) -> String {
         Some(ContainerState::Unreported) | None => pod.phase.clone(),
     };
     let galera = match &member.server {
-        Fact::Known(server) => server.galera.as_ref().map(|galera| format!(", {}", galera.status.state_comment)),
+        Fact::Known(server) => server
+            .galera
+            .as_ref()
+            .map(|galera| format!(", {}", galera.status.state_comment)),
         Fact::Unknown(_) => None,
     };
     format!("{}: {runs}{}", pod.name, galera.unwrap_or_default())
@@ -157,20 +210,35 @@ struct Guide<'a> {
 
 impl Guide<'_> {
     fn plugin(&mut self, words: &[&str]) {
-        self.commands.push(NextCommand::Plugin(words.iter().map(|word| (*word).to_owned()).collect()));
+        self.commands.push(NextCommand::Plugin(
+            words.iter().map(|word| (*word).to_owned()).collect(),
+        ));
     }
 
     fn kubectl(&mut self, words: &[&str]) {
-        self.commands.push(NextCommand::Kubectl(words.iter().map(|word| (*word).to_owned()).collect()));
+        self.commands.push(NextCommand::Kubectl(
+            words.iter().map(|word| (*word).to_owned()).collect(),
+        ));
     }
 
     fn patch(&mut self, spec: &serde_json::Value) {
         let spec = json!({"spec": spec}).to_string();
-        self.kubectl(&["patch", "statefulset", &self.seen.target.name, "--type=merge", "-p", &spec]);
+        self.kubectl(&[
+            "patch",
+            "statefulset",
+            &self.seen.target.name,
+            "--type=merge",
+            "-p",
+            &spec,
+        ]);
     }
 
     fn set_range(&mut self, to: Range) {
-        let ordinals = if to.start == 0 { json!(null) } else { json!({"start": to.start}) };
+        let ordinals = if to.start == 0 {
+            json!(null)
+        } else {
+            json!({"start": to.start})
+        };
         self.patch(&json!({"replicas": to.replicas, "ordinals": ordinals}));
     }
 
@@ -178,7 +246,8 @@ impl Guide<'_> {
     fn range(&mut self, operation: Option<&Operation>, stopped: bool) {
         let (seen, set) = (self.seen, &self.seen.objects.stateful_set);
         let (name, mut now) = (seen.target.name.as_str(), Range::of(set));
-        let before = operation.map_or_else(|| known_range(set, seen), |operation| operation.memo.range);
+        let before =
+            operation.map_or_else(|| known_range(set, seen), |operation| operation.memo.range);
         let is_galera = match Topology::of(seen) {
             Topology::Galera => true,
             Topology::Unknown { .. } => operation.is_none_or(|operation| match &operation.task {
@@ -190,10 +259,17 @@ impl Guide<'_> {
         let has_primary = Groups::of(seen).primaries().next().is_some();
         let bootstrap_node = operation.and_then(|operation| operation.memo.bootstrap_node);
         if let Some((operation, bootstrap_node)) = operation.zip(bootstrap_node)
-            && let Some(pod) = seen.members.get(&bootstrap_node.ordinal).and_then(|member| member.pod.as_ref())
+            && let Some(pod) = seen
+                .members
+                .get(&bootstrap_node.ordinal)
+                .and_then(|member| member.pod.as_ref())
             && pod.name == bootstrap_name(name, bootstrap_node.ordinal)
         {
-            let whole = beside(&operation.memo, bootstrap_node, others(&operation.memo, bootstrap_node));
+            let whole = beside(
+                &operation.memo,
+                bootstrap_node,
+                others(&operation.memo, bootstrap_node),
+            );
             if has_primary {
                 // The others must have the data before the bootstrap pod is deleted.
                 if now != whole {
@@ -204,7 +280,11 @@ impl Guide<'_> {
             self.kubectl(&["delete", "pod", &pod.name]);
         }
         // Such a start program waits until all members run, and then bootstraps one of them by itself.
-        if !has_primary && operation.is_some_and(|operation| matches!(operation.memo.trial, Some(TrialResult::Unclear(_)))) {
+        if !has_primary
+            && operation.is_some_and(|operation| {
+                matches!(operation.memo.trial, Some(TrialResult::Unclear(_)))
+            })
+        {
             return self.set_range(before);
         }
         if is_galera && !has_primary {
@@ -216,7 +296,9 @@ impl Guide<'_> {
             let is_operated = manager::bootstraps(seen);
             return match now.replicas {
                 0 if stopped => self.plugin(&["start", name]),
-                0 if !is_operated => self.plugin(&["galera", "recover", name, "--replicas", &members]),
+                0 if !is_operated => {
+                    self.plugin(&["galera", "recover", name, "--replicas", &members])
+                }
                 _ => {
                     if now != before && !is_operated {
                         self.set_range(before);
@@ -237,8 +319,20 @@ impl Guide<'_> {
         if let Some(primary_move) = operation.task.primary_move()
             && operation.left_closed(seen).is_some()
         {
-            let open = if primary_move.promoting { primary_move.to } else { primary_move.from };
-            self.plugin(&["sql", name, "--on", &seen.pod_name(open), "--write", "-e", "SET GLOBAL read_only=OFF"]);
+            let open = if primary_move.promoting {
+                primary_move.to
+            } else {
+                primary_move.from
+            };
+            self.plugin(&[
+                "sql",
+                name,
+                "--on",
+                &seen.pod_name(open),
+                "--write",
+                "-e",
+                "SET GLOBAL read_only=OFF",
+            ]);
         }
         if let Some((_, to)) = operation.begun.iter().find_map(|step| step.act.rollout()) {
             self.plugin(&["upgrade", name, "--image", &to.image]);
@@ -248,19 +342,37 @@ impl Guide<'_> {
             Task::Renewed(renewed) => self.renewed(renewed, operation),
             Task::Restoring(restoring) => {
                 for ordinal in restoring.closed(seen) {
-                    self.plugin(&["sql", name, "--on", &seen.pod_name(ordinal), "--write", "-e", "SET GLOBAL read_only=OFF"]);
+                    self.plugin(&[
+                        "sql",
+                        name,
+                        "--on",
+                        &seen.pod_name(ordinal),
+                        "--write",
+                        "-e",
+                        "SET GLOBAL read_only=OFF",
+                    ]);
                 }
-                if restoring.saved.as_ref().is_some_and(|saved| saved.dump.is_some()) {
+                if restoring
+                    .saved
+                    .as_ref()
+                    .is_some_and(|saved| saved.dump.is_some())
+                {
                     self.plugin(&["restore", name, "--from", &restoring.save_to]);
                 }
             }
-            Task::Scale(scale) => self.plugin(&["scale", name, "--replicas", &scale.replicas.to_string()]),
+            Task::Scale(scale) => {
+                self.plugin(&["scale", name, "--replicas", &scale.replicas.to_string()])
+            }
             _ => {}
         }
         if operation.memo.deleted_claims && !set.deletes_claims_when_scaled {
             self.patch(&json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}));
         }
-        if operation.memo.steering.as_ref().is_some_and(|before| !before.suspended)
+        if operation
+            .memo
+            .steering
+            .as_ref()
+            .is_some_and(|before| !before.suspended)
             && manager::settings(seen).is_some_and(|now| now.suspended)
         {
             self.plugin(&["unsuspend", name]);
@@ -272,9 +384,20 @@ impl Guide<'_> {
     /// The server must not start on data that is being replaced. Otherwise its pod must not stay held, because then it would never start.
     fn renewed(&mut self, renewed: &Renewed, operation: &Operation) {
         let pod = self.seen.pod_name(renewed.ordinal);
-        let replaces = !renewed.lost.is_empty() || operation.begun.iter().any(|step| matches!(step.act, Action::Place { .. }));
+        let replaces = !renewed.lost.is_empty()
+            || operation
+                .begun
+                .iter()
+                .any(|step| matches!(step.act, Action::Place { .. }));
         if is_held(self.seen, renewed.ordinal) && (renewed.placed || !replaces) {
-            self.kubectl(&["patch", "pod", &pod, "--type=merge", "-p", r#"{"metadata":{"finalizers":null}}"#]);
+            self.kubectl(&[
+                "patch",
+                "pod",
+                &pod,
+                "--type=merge",
+                "-p",
+                r#"{"metadata":{"finalizers":null}}"#,
+            ]);
         }
         if !renewed.placed {
             self.plugin(&["rebuild", &pod]);
@@ -284,8 +407,21 @@ impl Guide<'_> {
 
 /// As many members as run, or have volumes.
 fn known_range(set: &StatefulSet, seen: &Snapshot) -> Range {
-    let claims = seen.objects.claims.known().into_iter().flatten().filter_map(|claim| set.ordinal_of_claim(&claim.name));
+    let claims = seen
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter_map(|claim| set.ordinal_of_claim(&claim.name));
     let ordinals: BTreeSet<Ordinal> = claims.chain(set.wanted()).collect();
-    let start = ordinals.first().map_or(set.start, |first| first.0.min(set.start));
-    Range { start, replicas: ordinals.last().map_or(set.replicas, |last| last.0 + 1 - start) }
+    let start = ordinals
+        .first()
+        .map_or(set.start, |first| first.0.min(set.start));
+    Range {
+        start,
+        replicas: ordinals
+            .last()
+            .map_or(set.replicas, |last| last.0 + 1 - start),
+    }
 }

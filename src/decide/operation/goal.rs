@@ -95,8 +95,15 @@ impl Goal {
             Self::Replace => "complete it, then restore the archive of the old data",
             Self::Scale => "complete it, then scale back",
             Self::Rebuild => "complete it, so that the member has complete data again",
-            Self::Upgrade => "complete it, because a newer server has opened data, or the former state is unknown",
-            Self::Restart | Self::Switchover | Self::Failover | Self::Restore | Self::Prune | Self::Expand => "complete it",
+            Self::Upgrade => {
+                "complete it, because a newer server has opened data, or the former state is unknown"
+            }
+            Self::Restart
+            | Self::Switchover
+            | Self::Failover
+            | Self::Restore
+            | Self::Prune
+            | Self::Expand => "complete it",
         }
     }
 
@@ -116,7 +123,10 @@ impl Goal {
     /// Whether mariadb-operator is suspended until the end of the operation.
     #[must_use]
     pub const fn steers(self) -> bool {
-        matches!(self.effect(), Effect::Stops | Effect::Bootstraps | Effect::Loads)
+        matches!(
+            self.effect(),
+            Effect::Stops | Effect::Bootstraps | Effect::Loads
+        )
     }
 
     /// Whether mariadb-operator continues as before when it is done. After a stop it stays suspended.
@@ -141,7 +151,10 @@ impl Goal {
     /// Whether pods are stopped or started.
     #[must_use]
     pub const fn moves_pods(self) -> bool {
-        matches!(self.effect(), Effect::Stops | Effect::Bootstraps | Effect::MovesPods)
+        matches!(
+            self.effect(),
+            Effect::Stops | Effect::Bootstraps | Effect::MovesPods
+        )
     }
 
     /// Whether the data directories are read to find the bootstrap node.

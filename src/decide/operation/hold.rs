@@ -19,16 +19,36 @@ use super::plan::{Refusal, Step};
 pub(super) fn impossible(seen: &Snapshot) -> Result<Option<Refusal>, Why> {
     let set = &seen.objects.stateful_set;
     let services = seen.objects.services.known().map_err(Clone::clone)?;
-    let refusal = |summary: String, because: String| Some(Refusal::new(&rules::CLIENTS_LED, summary).because([because]));
-    let own = services.iter().find(|service| service.name == set.service_name);
+    let refusal = |summary: String, because: String| {
+        Some(Refusal::new(&rules::CLIENTS_LED, summary).because([because]))
+    };
+    let own = services
+        .iter()
+        .find(|service| service.name == set.service_name);
     if !own.is_some_and(|service| service.publishes_not_ready) {
-        let summary = format!("the other members of {} would not find a bootstrap pod that is not Ready", set.name);
-        return Ok(refusal(summary, format!("service/{}: publishNotReadyAddresses is not true", set.service_name)));
+        let summary = format!(
+            "the other members of {} would not find a bootstrap pod that is not Ready",
+            set.name
+        );
+        return Ok(refusal(
+            summary,
+            format!(
+                "service/{}: publishNotReadyAddresses is not true",
+                set.service_name
+            ),
+        ));
     }
-    let leads = |service: &&Service| service.name != set.service_name && service.publishes_not_ready;
+    let leads =
+        |service: &&Service| service.name != set.service_name && service.publishes_not_ready;
     Ok(services.iter().find(leads).and_then(|service| {
-        let summary = format!("service/{} also sends clients to pods of {} that are not Ready", service.name, set.name);
-        refusal(summary, format!("service/{}: publishNotReadyAddresses is true", service.name))
+        let summary = format!(
+            "service/{} also sends clients to pods of {} that are not Ready",
+            service.name, set.name
+        );
+        refusal(
+            summary,
+            format!("service/{}: publishNotReadyAddresses is true", service.name),
+        )
     }))
 }
 
@@ -44,7 +64,13 @@ pub(super) fn hold(seen: &Snapshot, memo: &Memo, bootstrap_node: Ordinal) -> Opt
          leads to this pod: the members find each other by it",
         seen.objects.stateful_set.service_name
     );
-    Some(Step::new("hold traffic", say, Action::Hold { ordinal: bootstrap_node }))
+    Some(Step::new(
+        "hold traffic",
+        say,
+        Action::Hold {
+            ordinal: bootstrap_node,
+        },
+    ))
 }
 
 #[cfg(test)]
@@ -58,18 +84,38 @@ mod tests {
     fn only_the_service_of_the_members_leads_to_a_pod_that_is_not_ready() {
         let mut seen = healthy_galera();
         assert!(matches!(impossible(&seen), Ok(None)));
-        let Fact::Known(services) = &mut seen.objects.services else { panic!("services") };
-        let clients = Service { name: "db-sql".to_owned(), headless: false, publishes_not_ready: false, ..services[0].clone() };
+        let Fact::Known(services) = &mut seen.objects.services else {
+            panic!("services")
+        };
+        let clients = Service {
+            name: "db-sql".to_owned(),
+            headless: false,
+            publishes_not_ready: false,
+            ..services[0].clone()
+        };
         services.push(clients);
         assert!(matches!(impossible(&seen), Ok(None)));
-        let Fact::Known(services) = &mut seen.objects.services else { panic!("services") };
+        let Fact::Known(services) = &mut seen.objects.services else {
+            panic!("services")
+        };
         services[1].publishes_not_ready = true;
         let refusal = impossible(&seen).unwrap().unwrap();
-        assert!(refusal.rule == &rules::CLIENTS_LED && refusal.summary.contains("service/db-sql"), "{refusal:?}");
-        let Fact::Known(services) = &mut seen.objects.services else { panic!("services") };
-        (services[0].publishes_not_ready, services[1].publishes_not_ready) = (false, false);
+        assert!(
+            refusal.rule == &rules::CLIENTS_LED && refusal.summary.contains("service/db-sql"),
+            "{refusal:?}"
+        );
+        let Fact::Known(services) = &mut seen.objects.services else {
+            panic!("services")
+        };
+        (
+            services[0].publishes_not_ready,
+            services[1].publishes_not_ready,
+        ) = (false, false);
         let refusal = impossible(&seen).unwrap().unwrap();
-        assert!(refusal.summary.contains("would not find a bootstrap pod"), "{refusal:?}");
+        assert!(
+            refusal.summary.contains("would not find a bootstrap pod"),
+            "{refusal:?}"
+        );
         seen.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
         assert!(impossible(&seen).is_err());
     }
@@ -81,7 +127,14 @@ mod tests {
         assert_eq!(hold(&seen, &memo, Ordinal(1)), None);
         memo.recovery.holds = true;
         let step = hold(&seen, &memo, Ordinal(1)).unwrap();
-        assert!(step.act == Action::Hold { ordinal: Ordinal(1) } && step.say.contains("db-1-bootstrap alone"), "{step:?}");
+        assert!(
+            step.act
+                == Action::Hold {
+                    ordinal: Ordinal(1)
+                }
+                && step.say.contains("db-1-bootstrap alone"),
+            "{step:?}"
+        );
         memo.recovery.held = true;
         assert_eq!(hold(&seen, &memo, Ordinal(1)), None);
     }

@@ -16,7 +16,10 @@ use super::replace::{ReplaceRequest, Replacing};
 use super::stopped::Stopped;
 use super::switchover::{Promotion, failover};
 use super::task::Task;
-use super::{choice, expand, prune, rebuild, recover, restart, restore, scale, start, stop, switchover, upgrade};
+use super::{
+    choice, expand, prune, rebuild, recover, restart, restore, scale, start, stop, switchover,
+    upgrade,
+};
 
 /// A command that begins an operation, with its arguments.
 #[derive(Clone, Debug)]
@@ -70,10 +73,18 @@ impl Intent {
             Self::Recover(asked) => asked.choice.as_ref().map(|choice| choice.ordinal),
             Self::Rebuild(asked) => Some(asked.ordinal),
             Self::Restart(only) => *only,
-            Self::Stop | Self::Start | Self::Scale(_) | Self::Suspend | Self::Unsuspend | Self::Upgrade(_) => None,
-            Self::Switchover(_) | Self::Failover(_) | Self::Restore(_) | Self::Replace(_) | Self::Prune(_) | Self::Expand(_) => {
-                None
-            }
+            Self::Stop
+            | Self::Start
+            | Self::Scale(_)
+            | Self::Suspend
+            | Self::Unsuspend
+            | Self::Upgrade(_) => None,
+            Self::Switchover(_)
+            | Self::Failover(_)
+            | Self::Restore(_)
+            | Self::Replace(_)
+            | Self::Prune(_)
+            | Self::Expand(_) => None,
         }
     }
 
@@ -89,9 +100,16 @@ impl Intent {
     /// The command with its arguments, as it is typed.
     #[must_use]
     pub fn words(&self, set: &str) -> String {
-        let subject = self.pod().map_or_else(|| set.to_owned(), |ordinal| ordinal.pod(set));
+        let subject = self
+            .pod()
+            .map_or_else(|| set.to_owned(), |ordinal| ordinal.pod(set));
         let flags = match self {
-            Self::Stop | Self::Start | Self::Suspend | Self::Unsuspend | Self::Rebuild(_) | Self::Restart(_) => String::new(),
+            Self::Stop
+            | Self::Start
+            | Self::Suspend
+            | Self::Unsuspend
+            | Self::Rebuild(_)
+            | Self::Restart(_) => String::new(),
             Self::Recover(asked) => asked.flags(),
             Self::Scale(asked) => asked.flags(),
             Self::Upgrade(asked) => asked.flags(),
@@ -99,7 +117,9 @@ impl Intent {
             Self::Failover(asked) => asked.flags(),
             Self::Restore(asked) => asked.flags(),
             Self::Replace(asked) => asked.flags(),
-            Self::Prune(accepted) => accepted.as_ref().map_or_else(String::new, |loss| format!(" --accept-data-loss={}", loss.0)),
+            Self::Prune(accepted) => accepted.as_ref().map_or_else(String::new, |loss| {
+                format!(" --accept-data-loss={}", loss.0)
+            }),
             Self::Expand(size) => format!(" --size {size}"),
         };
         format!("{} {subject}{flags}", self.goal().verb())
@@ -115,15 +135,22 @@ impl Intent {
             _ => false,
         };
         // A scheduled prune does not end an expansion that is running.
-        let goes_first = !self.goal().yields() || self.goal() == unfinished.goal || unfinished.holder.is_none();
-        (unfinished.goal.yields() && goes_first) || (supersedes && unfinished.holder.is_none() && !unfinished.aborting)
+        let goes_first =
+            !self.goal().yields() || self.goal() == unfinished.goal || unfinished.holder.is_none();
+        (unfinished.goal.yields() && goes_first)
+            || (supersedes && unfinished.holder.is_none() && !unfinished.aborting)
     }
 
     /// Decides on the first check whether the operation begins, and returns what it keeps in the journal.
     ///
     /// # Errors
     /// A required fact is not known.
-    pub fn begin(&self, seen: &Snapshot, custody: &Custody, stopped: Option<&Stopped>) -> Result<Beginning<Task>, Why> {
+    pub fn begin(
+        &self,
+        seen: &Snapshot,
+        custody: &Custody,
+        stopped: Option<&Stopped>,
+    ) -> Result<Beginning<Task>, Why> {
         let goal = self.goal();
         let zero = match self {
             Self::Recover(asked) => asked.members,
@@ -136,7 +163,14 @@ impl Intent {
             Self::Failover(asked) => !asked.external,
             _ => false,
         };
-        let request = PreflightRequest { goal, pod: self.pod(), members: self.members(), of_zero: zero, moves_clients, words };
+        let request = PreflightRequest {
+            goal,
+            pod: self.pod(),
+            members: self.members(),
+            of_zero: zero,
+            moves_clients,
+            words,
+        };
         if let Some(refusal) = preflight::anyone(&request, seen, custody) {
             return Ok(Beginning::Refuse(refusal));
         }
@@ -146,18 +180,29 @@ impl Intent {
             return Ok(Beginning::Refuse(refusal));
         }
         let beginning = self.of_its_kind(seen, custody, stopped)?;
-        Ok(if goal.steers() { beginning.with(|memo| steering::steered(seen, memo)) } else { beginning })
+        Ok(if goal.steers() {
+            beginning.with(|memo| steering::steered(seen, memo))
+        } else {
+            beginning
+        })
     }
 
-    fn of_its_kind(&self, seen: &Snapshot, custody: &Custody, stopped: Option<&Stopped>) -> Result<Beginning<Task>, Why> {
+    fn of_its_kind(
+        &self,
+        seen: &Snapshot,
+        custody: &Custody,
+        stopped: Option<&Stopped>,
+    ) -> Result<Beginning<Task>, Why> {
         Ok(match self {
             Self::Stop => stop::begin(seen, stopped)?.map(|()| Task::Stop(stop::Stopping)),
             Self::Start => start::begin(seen, stopped)?.map(|()| Task::Start(start::Starting)),
-            Self::Recover(asked) => recover::begin(asked, seen, stopped)?.map(|()| Task::Recover(recover::Recovering)),
-            Self::Suspend => suspension::begin(Goal::Suspend, seen, stopped)?.map(|()| Task::Suspend(suspension::Suspending)),
-            Self::Unsuspend => {
-                suspension::begin(Goal::Unsuspend, seen, stopped)?.map(|()| Task::Unsuspend(suspension::Unsuspending))
+            Self::Recover(asked) => {
+                recover::begin(asked, seen, stopped)?.map(|()| Task::Recover(recover::Recovering))
             }
+            Self::Suspend => suspension::begin(Goal::Suspend, seen, stopped)?
+                .map(|()| Task::Suspend(suspension::Suspending)),
+            Self::Unsuspend => suspension::begin(Goal::Unsuspend, seen, stopped)?
+                .map(|()| Task::Unsuspend(suspension::Unsuspending)),
             Self::Rebuild(asked) => match rebuild::unwanted(asked, seen) {
                 Some(refusal) => Beginning::Refuse(refusal),
                 None => match rebuild::replica::begin(asked, seen)? {
@@ -172,16 +217,27 @@ impl Intent {
                     None => scale::begin(asked, seen)?.map(|scale| Task::Scale(Box::new(scale))),
                 },
             },
-            Self::Upgrade(asked) => upgrade::begin(asked, seen)?.map(|upgrade| Task::Upgrade(Box::new(upgrade))),
-            Self::Restart(only) => restart::begin(*only, seen)?.map(Task::Restart),
-            Self::Switchover(asked) => switchover::begin(asked, seen)?.map(|moves| Task::Switchover(Box::new(moves))),
-            Self::Failover(asked) => failover::begin(asked, seen)?.map(|moves| Task::Switchover(Box::new(moves))),
-            Self::Replace(asked) => Replacing::begin(asked, seen, stopped)?.map(|own| Task::Replacing(Box::new(own))),
-            Self::Prune(accepted) => {
-                prune::begin(accepted.as_ref(), seen, custody, stopped)?.map(|own| Task::Pruning(Box::new(own)))
+            Self::Upgrade(asked) => {
+                upgrade::begin(asked, seen)?.map(|upgrade| Task::Upgrade(Box::new(upgrade)))
             }
-            Self::Expand(size) => expand::begin(size, seen)?.map(|own| Task::Expanding(Box::new(own))),
-            Self::Restore(asked) => restore::begin(asked, seen).map(|restoring| Task::Restoring(Box::new(restoring))),
+            Self::Restart(only) => restart::begin(*only, seen)?.map(Task::Restart),
+            Self::Switchover(asked) => {
+                switchover::begin(asked, seen)?.map(|moves| Task::Switchover(Box::new(moves)))
+            }
+            Self::Failover(asked) => {
+                failover::begin(asked, seen)?.map(|moves| Task::Switchover(Box::new(moves)))
+            }
+            Self::Replace(asked) => {
+                Replacing::begin(asked, seen, stopped)?.map(|own| Task::Replacing(Box::new(own)))
+            }
+            Self::Prune(accepted) => prune::begin(accepted.as_ref(), seen, custody, stopped)?
+                .map(|own| Task::Pruning(Box::new(own))),
+            Self::Expand(size) => {
+                expand::begin(size, seen)?.map(|own| Task::Expanding(Box::new(own)))
+            }
+            Self::Restore(asked) => {
+                restore::begin(asked, seen).map(|restoring| Task::Restoring(Box::new(restoring)))
+            }
         })
     }
 }

@@ -76,12 +76,21 @@ impl Operation {
     /// The one pod it is about, of a command about one.
     #[must_use]
     pub fn ordinal(&self) -> Option<Ordinal> {
-        let chosen = self.memo.recovery.choice.as_ref().map(|choice| choice.ordinal);
+        let chosen = self
+            .memo
+            .recovery
+            .choice
+            .as_ref()
+            .map(|choice| choice.ordinal);
         self.task.pod().or(chosen)
     }
 
     fn upgrade(&self) -> Option<&Upgrade> {
-        if let Task::Upgrade(upgrade) = &self.task { Some(upgrade) } else { None }
+        if let Task::Upgrade(upgrade) = &self.task {
+            Some(upgrade)
+        } else {
+            None
+        }
     }
 
     /// Whether nothing was begun that could be reverted, or would have to be completed.
@@ -120,7 +129,8 @@ impl Operation {
     pub fn notice(&mut self, seen: &Snapshot) -> bool {
         let before = self.task.clone();
         self.task.notices(seen);
-        let departed = self.task.measures_stops() && departure::notice(&mut self.memo.departures, seen);
+        let departed =
+            self.task.measures_stops() && departure::notice(&mut self.memo.departures, seen);
         departed || self.task != before
     }
 
@@ -140,7 +150,11 @@ impl Operation {
     /// What a step does, for messages. A step that is not in the confirmed plan has only its id.
     #[must_use]
     pub fn describe_step<'a>(&'a self, id: &'a str) -> &'a str {
-        self.plan.steps.iter().find(|step| step.id == id).map_or(id, |step| &step.say)
+        self.plan
+            .steps
+            .iter()
+            .find(|step| step.id == id)
+            .map_or(id, |step| &step.say)
     }
 
     /// Whether it can still be aborted.
@@ -155,7 +169,10 @@ impl Operation {
         if self.begun.last().is_none_or(|last| last.id != step.id) {
             // An abort does not return to what an emergency has ended, either.
             let back = self.aborting || step.emergency || step.reverts;
-            self.begun.push(Begun { back, ..Begun::new(step, at) });
+            self.begun.push(Begun {
+                back,
+                ..Begun::new(step, at)
+            });
         }
         if let Some((from, to)) = step.act.range() {
             self.memo.ranges = vec![from, to];
@@ -239,10 +256,16 @@ impl Journal {
     pub fn remind(&self, memo: &mut Memo, task: &mut Task) {
         let last = self.history.iter().find(|past| past.goal == Goal::Upgrade);
         memo.written.no_rolling_update |= last.is_some_and(|past| past.no_rolling_update)
-            || self.current.as_ref().is_some_and(|operation| operation.memo.written.no_rolling_update);
+            || self
+                .current
+                .as_ref()
+                .is_some_and(|operation| operation.memo.written.no_rolling_update);
         let last = last.and_then(|past| past.strategy.clone());
         // An upgrade that this one replaces has not restored it.
-        let replaced = self.current.as_ref().and_then(|operation| operation.upgrade()?.strategy.clone());
+        let replaced = self
+            .current
+            .as_ref()
+            .and_then(|operation| operation.upgrade()?.strategy.clone());
         if let (Task::Upgrade(upgrade), Some(strategy)) = (task, replaced.or(last)) {
             if upgrade.to.partition == 0 {
                 upgrade.to.strategy = Some(strategy.clone());
@@ -254,15 +277,23 @@ impl Journal {
     /// Whether only operations that yield have run since it was `earlier`.
     #[must_use]
     pub fn has_yielded_since(&self, earlier: &Self) -> bool {
-        self.current.as_ref().is_none_or(|operation| operation.goal.yields()) && self.history == earlier.history
+        self.current
+            .as_ref()
+            .is_none_or(|operation| operation.goal.yields())
+            && self.history == earlier.history
     }
 
     /// Whether the newest operation was an upgrade that ended at a partition, and the rollout is still held there.
     #[must_use]
     pub fn rests(&self, set: &StatefulSet) -> bool {
         let held = matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if partition > 0);
-        let last = self.history.first().filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
-        held && set.current_revision != set.update_revision && last.is_some() && self.current.is_none()
+        let last = self
+            .history
+            .first()
+            .filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
+        held && set.current_revision != set.update_revision
+            && last.is_some()
+            && self.current.is_none()
     }
 
     /// Ends the current operation as it is (`--give-up`).
@@ -278,20 +309,41 @@ impl Journal {
     /// The record of the stop, unless a server has written to the data since.
     #[must_use]
     pub fn valid_stop(&self) -> Option<&Stopped> {
-        let is_outdated = self.current.as_ref().is_some_and(|operation| operation.memo.bootstrapped);
+        let is_outdated = self
+            .current
+            .as_ref()
+            .is_some_and(|operation| operation.memo.bootstrapped);
         self.stopped.as_ref().filter(|_| !is_outdated)
     }
 
     /// Ends the current operation and puts it into the history. One that yields is left out: a scheduled `pvc prune` would displace the
     /// record of an upgrade that rests at a partition, and versions without its goal could not read the journal any more.
     pub fn end(&mut self, outcome: Outcome, by: &str, at: Timestamp) {
-        let Some(operation) = self.current.take().filter(|operation| !operation.goal.yields()) else { return };
+        let Some(operation) = self
+            .current
+            .take()
+            .filter(|operation| !operation.goal.yields())
+        else {
+            return;
+        };
         let steps = u32::try_from(operation.begun.len()).unwrap_or(u32::MAX);
-        let held = operation.upgrade().filter(|upgrade| upgrade.to.partition > 0);
+        let held = operation
+            .upgrade()
+            .filter(|upgrade| upgrade.to.partition > 0);
         let no_rolling_update = held.is_some() && operation.memo.written.no_rolling_update;
         let strategy = held.and_then(|upgrade| upgrade.strategy.clone());
         let (goal, by, started) = (operation.goal, by.to_owned(), operation.started);
-        let past = Past { goal, by, started, ended: at, outcome, steps, strategy, given_up: false, no_rolling_update };
+        let past = Past {
+            goal,
+            by,
+            started,
+            ended: at,
+            outcome,
+            steps,
+            strategy,
+            given_up: false,
+            no_rolling_update,
+        };
         self.history.insert(0, past);
         self.history.truncate(KEPT);
     }
@@ -300,12 +352,18 @@ impl Journal {
 impl Journal {
     /// Keeps the results of a step that `who` has carried out.
     pub fn learn(&mut self, who: &str, step: &Step, learned: &Learned, seen: &Snapshot) {
-        let Some(operation) = &mut self.current else { return };
+        let Some(operation) = &mut self.current else {
+            return;
+        };
         operation.learn(&step.act, learned, seen);
         match &step.act {
             Action::Record { stopped } => {
                 let positions = operation.memo.closed.clone();
-                self.stopped = Some(Stopped { by: who.to_owned(), positions, ..(**stopped).clone() });
+                self.stopped = Some(Stopped {
+                    by: who.to_owned(),
+                    positions,
+                    ..(**stopped).clone()
+                });
             }
             Action::Forget => self.stopped = None,
             _ => {}
@@ -318,7 +376,11 @@ impl Operation {
     pub(super) fn elect_again(&mut self, now: Timestamp) {
         self.memo.closed.clear();
         (self.memo.bootstrap_node, self.memo.recovery) = (None, self.memo.recovery.anew(now));
-        self.goal = if self.memo.recovery.choice.is_some() { Goal::Bootstrap } else { Goal::Recover };
+        self.goal = if self.memo.recovery.choice.is_some() {
+            Goal::Bootstrap
+        } else {
+            Goal::Recover
+        };
         if matches!(self.task, Task::Start(_)) {
             self.task = Task::Recover(Recovering);
         }
@@ -329,7 +391,12 @@ impl Operation {
         let memo = &mut self.memo;
         memo.closed.extend(learned.closed.clone());
         memo.recovery.files.extend(learned.files.clone());
-        memo.recovery.unread.extend(learned.unread.iter().map(|(ordinal, (_, why))| (*ordinal, why.clone())));
+        memo.recovery.unread.extend(
+            learned
+                .unread
+                .iter()
+                .map(|(ordinal, (_, why))| (*ordinal, why.clone())),
+        );
         memo.recovery.positions.extend(learned.positions.clone());
         if !learned.files.is_empty() {
             memo.recovery.generation = Some(seen.objects.stateful_set.generation);
@@ -345,11 +412,15 @@ impl Operation {
                 (memo.bootstrapped, memo.begun_again) = (false, true);
                 self.elect_again(seen.taken);
             }
-            Action::Write { ordinal, change, .. } => {
+            Action::Write {
+                ordinal, change, ..
+            } => {
                 if self.aborting {
                     memo.recovery.restored.insert(*ordinal);
                 }
-                if let (Some(disk), Some(after)) = (memo.recovery.files.get_mut(ordinal), &change.after) {
+                if let (Some(disk), Some(after)) =
+                    (memo.recovery.files.get_mut(ordinal), &change.after)
+                {
                     disk.grastate = StateFile::Parsed(after.clone());
                 }
             }

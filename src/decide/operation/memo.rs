@@ -99,7 +99,11 @@ impl Written {
     #[must_use]
     pub fn of(set: &StatefulSet) -> Self {
         let same_image = set.layout.same_image().map(str::to_owned).collect();
-        Self { no_ordinals: set.omits.ordinals, no_rolling_update: set.omits.rolling_update, same_image }
+        Self {
+            no_ordinals: set.omits.ordinals,
+            no_rolling_update: set.omits.rolling_update,
+            same_image,
+        }
     }
 }
 
@@ -138,17 +142,24 @@ impl Memo {
     /// # Errors
     /// The journal does not name it.
     pub fn bootstrap_node(&self) -> Result<BootstrapNode, Why> {
-        self.bootstrap_node.ok_or_else(|| Why::Failed("the journal does not name the bootstrap node".to_owned()))
+        self.bootstrap_node
+            .ok_or_else(|| Why::Failed("the journal does not name the bootstrap node".to_owned()))
     }
 }
 
 /// The image each database container really runs, by pod (safety B8).
 fn images(seen: &Snapshot) -> BTreeMap<String, String> {
     let container = &seen.objects.stateful_set.layout.container;
-    let pods = seen.members.values().filter_map(|member| member.pod.as_ref());
+    let pods = seen
+        .members
+        .values()
+        .filter_map(|member| member.pod.as_ref());
     pods.filter_map(|pod| {
         // A container that never ran has none.
-        let own = pod.containers.iter().find(|known| known.name == *container && !known.image_id.is_empty())?;
+        let own = pod
+            .containers
+            .iter()
+            .find(|known| known.name == *container && !known.image_id.is_empty())?;
         Some((pod.name.clone(), own.image_id.clone()))
     })
     .collect()
@@ -198,7 +209,13 @@ impl Recovery {
     #[must_use]
     pub fn anew(&self, now: Timestamp) -> Self {
         let (choice, members) = (self.choice.clone(), self.members);
-        Self { choice, members, began: Some(now), holds: self.holds, ..Self::default() }
+        Self {
+            choice,
+            members,
+            began: Some(now),
+            holds: self.holds,
+            ..Self::default()
+        }
     }
 
     /// Whether this belongs to a recovery, and not to another operation that reads files.

@@ -87,5 +87,9 @@ use task::Task;
 /// A required fact is not known. Before the first step this is a refusal, later a wait with a time limit.
 pub fn decide(goal: Goal, task: &Task, seen: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
     let decision = steering::out_of_the_way(seen, memo, task.decide(seen, memo)?);
-    Ok(if goal.gives_back() { steering::given_back(seen, memo, decision) } else { decision })
+    Ok(if goal.gives_back() {
+        steering::given_back(seen, memo, decision)
+    } else {
+        decision
+    })
 }

@@ -37,7 +37,9 @@ impl Operation {
     /// reached every member, so none is partitioned.
     #[must_use]
     pub fn awaits_joiner(&self, seen: &Snapshot) -> bool {
-        self.goal.bootstraps() && self.begun.last().is_some_and(|last| last.act.only_starts()) && is_joining(seen)
+        self.goal.bootstraps()
+            && self.begun.last().is_some_and(|last| last.act.only_starts())
+            && is_joining(seen)
     }
 
     /// The checks that must lead to `step`. `joined`: as [`Self::awaits_joiner`] in the last wait.
@@ -45,7 +47,9 @@ impl Operation {
     pub fn checks_before(&self, step: &Step, seen: &Snapshot, joined: bool) -> Checks {
         let bootstraps = self.goal.bootstraps();
         match step.act.nature().checks {
-            _ if step.emergency || self.goal.is_urgent() || (bootstraps && seen.is_still()) => Checks::One,
+            _ if step.emergency || self.goal.is_urgent() || (bootstraps && seen.is_still()) => {
+                Checks::One
+            }
             Checks::Apart if bootstraps && step.act.only_starts() => Checks::Two,
             Checks::Apart => self.checks_of_cluster(seen, joined && step.act.completes()),
             checks => checks,
@@ -57,7 +61,11 @@ impl Operation {
     /// are deleted (safety D5).
     #[must_use]
     pub fn checks_of_cluster(&self, seen: &Snapshot, joined: bool) -> Checks {
-        let responding = seen.members.values().filter(|member| member.server.known().is_ok()).count();
+        let responding = seen
+            .members
+            .values()
+            .filter(|member| member.server.known().is_ok())
+            .count();
         if joined
             || (responding < 2 && self.goal != Goal::Prune)
             || self.task.is_proven()
@@ -73,7 +81,11 @@ impl Operation {
     /// The successor of an operation that yields begins at once, but checks the cluster for seconds before it uses a volume.
     #[must_use]
     pub fn lease(&self, silence: Duration) -> Duration {
-        if self.goal.yields() { Duration::from_secs(5).min(silence / 2) } else { silence / 2 }
+        if self.goal.yields() {
+            Duration::from_secs(5).min(silence / 2)
+        } else {
+            silence / 2
+        }
     }
 
     /// How long [`Self::confirmed`] may fail. `None`: until the time limit of the command.
@@ -91,7 +103,9 @@ impl Operation {
     /// Whether a statement that makes a server read-only may still wait for a locked table, after its response was lost.
     #[must_use]
     pub fn may_become_read_only(&self) -> bool {
-        self.begun.last().is_some_and(|last| !last.done && last.act.waits_for_locks())
+        self.begun
+            .last()
+            .is_some_and(|last| !last.done && last.act.waits_for_locks())
     }
 
     /// The switchover, if no client can write from `step` on until another server is promoted. Those steps run without checks in between.
@@ -99,10 +113,14 @@ impl Operation {
     pub fn moved_at_once(&self, seen: &Snapshot, plan: &Plan, step: &Step) -> Option<&PrimaryMove> {
         let primary_move = self.task.primary_move().filter(|_| !self.aborting)?;
         let begins = match step.act {
-            Action::MakeReadOnly { ordinal } | Action::Fence { ordinal } => ordinal == primary_move.from,
+            Action::MakeReadOnly { ordinal } | Action::Fence { ordinal } => {
+                ordinal == primary_move.from
+            }
             // A promotion that was interrupted may have ended the replication already: it is only repeated.
             Action::Lead { .. } | Action::Promote { .. } => {
-                self.goal.is_urgent() && !primary_move.promoting && server(seen, primary_move.from).is_none()
+                self.goal.is_urgent()
+                    && !primary_move.promoting
+                    && server(seen, primary_move.from).is_none()
             }
             _ => false,
         };

@@ -35,7 +35,11 @@ impl Decision {
             Self::Wait { .. } | Self::Refuse(_) => return self,
         };
         plan.steps.extend(steps);
-        if plan.steps.is_empty() { Self::Done } else { Self::Go(plan) }
+        if plan.steps.is_empty() {
+            Self::Done
+        } else {
+            Self::Go(plan)
+        }
     }
 }
 
@@ -69,20 +73,36 @@ impl Plan {
     #[must_use]
     pub fn discards_data(&self) -> bool {
         !self.losses.is_empty()
-            || self
-                .steps
-                .iter()
-                .any(|step| matches!(step.act, Action::Load { .. } | Action::Files { action: FileAction::Replace { .. }, .. }))
+            || self.steps.iter().any(|step| {
+                matches!(
+                    step.act,
+                    Action::Load { .. }
+                        | Action::Files {
+                            action: FileAction::Replace { .. },
+                            ..
+                        }
+                )
+            })
     }
 
     /// Whether each step that needs a confirmation was confirmed: the same steps in the same order, perhaps fewer, and no new loss.
     #[must_use]
     pub fn is_within(&self, confirmed: &Self) -> bool {
         let mut left = confirmed.steps.iter();
-        let unasked = self.steps.first().is_some_and(|step| step.emergency || step.unasked);
+        let unasked = self
+            .steps
+            .first()
+            .is_some_and(|step| step.emergency || step.unasked);
         unasked
-            || self.steps.iter().filter(|step| !step.unasked).all(|step| left.any(|known| known.id == step.id))
-                && self.losses.iter().all(|loss| confirmed.losses.contains(loss))
+            || self
+                .steps
+                .iter()
+                .filter(|step| !step.unasked)
+                .all(|step| left.any(|known| known.id == step.id))
+                && self
+                    .losses
+                    .iter()
+                    .all(|loss| confirmed.losses.contains(loss))
     }
 }
 
@@ -130,7 +150,10 @@ impl Step {
     /// A change of the range; `undo` is the opposite change.
     pub fn range(id: impl Into<String>, say: impl Into<String>, from: Range, to: Range) -> Self {
         let undo = Some(Action::Range { from: to, to: from });
-        Self { undo, ..Self::new(id, say, Action::Range { from, to }) }
+        Self {
+            undo,
+            ..Self::new(id, say, Action::Range { from, to })
+        }
     }
 
     /// Before pods are stopped (safety B2).
@@ -139,23 +162,38 @@ impl Step {
         let say = "set whenScaled to Retain: otherwise Kubernetes deletes the PVCs of stopped pods";
         Self {
             undo: Some(Action::WhenScaled { delete: true }),
-            ..Self::new("keep the volumes", say, Action::WhenScaled { delete: false })
+            ..Self::new(
+                "keep the volumes",
+                say,
+                Action::WhenScaled { delete: false },
+            )
         }
     }
 
     #[must_use]
     pub fn restore_when_scaled() -> Self {
-        Self::new("restore whenScaled", "set whenScaled to Delete again, as it was before", Action::WhenScaled { delete: true })
+        Self::new(
+            "restore whenScaled",
+            "set whenScaled to Delete again, as it was before",
+            Action::WhenScaled { delete: true },
+        )
     }
 
     #[must_use]
     pub fn reverting(self) -> Self {
-        Self { reverts: true, ..self }
+        Self {
+            reverts: true,
+            ..self
+        }
     }
 
     #[must_use]
     pub fn without_return(self) -> Self {
-        Self { no_return: true, undo: None, ..self }
+        Self {
+            no_return: true,
+            undo: None,
+            ..self
+        }
     }
 }
 
@@ -201,7 +239,13 @@ impl Loss {
     /// Several losses as one, in the words of the command line.
     #[must_use]
     pub fn all<'a>(losses: impl IntoIterator<Item = &'a Self>) -> Self {
-        Self(losses.into_iter().map(|loss| loss.0.as_str()).collect::<Vec<_>>().join("+"))
+        Self(
+            losses
+                .into_iter()
+                .map(|loss| loss.0.as_str())
+                .collect::<Vec<_>>()
+                .join("+"),
+        )
     }
 
     /// Each loss in it.
@@ -212,7 +256,8 @@ impl Loss {
     /// Whether it is the same loss, in whatever order. Words for more than is lost were meant for another state.
     #[must_use]
     pub fn is(&self, loss: &Self) -> bool {
-        let has = |one: &Self, other: &Self| one.parts().all(|part| other.parts().any(|own| own == part));
+        let has =
+            |one: &Self, other: &Self| one.parts().all(|part| other.parts().any(|own| own == part));
         has(self, loss) && has(loss, self)
     }
 }
@@ -235,20 +280,40 @@ pub struct Refusal {
 impl Refusal {
     /// The refusal because of a finding.
     pub fn of(finding: &Finding) -> Self {
-        let because = finding.evidence.iter().map(|evidence| format!("{}: {}", evidence.source, evidence.value));
+        let because = finding
+            .evidence
+            .iter()
+            .map(|evidence| format!("{}: {}", evidence.source, evidence.value));
         let because = because.collect();
-        let (rule, summary, by_hand) = (finding.rule, finding.summary.clone(), finding.next.clone());
-        Self { rule, summary, because, by_hand, may_pass: rule == &NO_PRIMARY_SEEN }
+        let (rule, summary, by_hand) =
+            (finding.rule, finding.summary.clone(), finding.next.clone());
+        Self {
+            rule,
+            summary,
+            because,
+            by_hand,
+            may_pass: rule == &NO_PRIMARY_SEEN,
+        }
     }
 
     pub fn new(rule: &'static Rule, summary: impl Into<String>) -> Self {
-        Self { rule, summary: summary.into(), because: Vec::new(), by_hand: Vec::new(), may_pass: false }
+        Self {
+            rule,
+            summary: summary.into(),
+            because: Vec::new(),
+            by_hand: Vec::new(),
+            may_pass: false,
+        }
     }
 
     /// Summary and evidence in one line.
     #[must_use]
     pub fn reason(&self) -> String {
-        if self.because.is_empty() { self.summary.clone() } else { format!("{}: {}", self.summary, self.because.join("; ")) }
+        if self.because.is_empty() {
+            self.summary.clone()
+        } else {
+            format!("{}: {}", self.summary, self.because.join("; "))
+        }
     }
 
     #[must_use]

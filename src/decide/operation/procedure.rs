@@ -32,7 +32,12 @@ pub trait Procedure {
     }
 
     /// The result for each PVC of the cluster `name`, which is shown instead of any other. `why`: the reason for an early end.
-    fn volume_report(&self, _name: &str, _outcome: VolumeOutcome, _why: Option<&str>) -> Option<VolumeReport> {
+    fn volume_report(
+        &self,
+        _name: &str,
+        _outcome: VolumeOutcome,
+        _why: Option<&str>,
+    ) -> Option<VolumeReport> {
         None
     }
 
@@ -50,7 +55,12 @@ pub trait Procedure {
     ///
     /// # Errors
     /// What is not confirmed, in words that follow "waiting: ".
-    fn confirmed(&self, _first: &Snapshot, _second: &Snapshot, _aborting: bool) -> Result<(), String> {
+    fn confirmed(
+        &self,
+        _first: &Snapshot,
+        _second: &Snapshot,
+        _aborting: bool,
+    ) -> Result<(), String> {
         Ok(())
     }
 
@@ -62,7 +72,9 @@ pub trait Procedure {
 
     /// The steps that let clients write again if the command ends early.
     fn called_off(&self, seen: &Snapshot, begun: &[Begun]) -> Vec<Step> {
-        self.primary_move().map(|primary_move| primary_move.called_off(seen, begun)).unwrap_or_default()
+        self.primary_move()
+            .map(|primary_move| primary_move.called_off(seen, begun))
+            .unwrap_or_default()
     }
 
     /// The warning if the command ends and no server was seen to be writable.
@@ -130,7 +142,10 @@ pub struct Completion {
 impl Completion {
     #[must_use]
     pub const fn new(message: String) -> Self {
-        Self { message, next: Vec::new() }
+        Self {
+            message,
+            next: Vec::new(),
+        }
     }
 
     /// With a `kubectl mariadb` command to run next.

@@ -52,18 +52,33 @@ pub struct Ready {
 impl Prospect {
     /// # Errors
     /// A required fact is not known.
-    pub fn of(goal: Goal, beginning: Beginning<Task>, seen: Snapshot, journal: &Journal, custody: &Custody) -> Result<Self, Why> {
+    pub fn of(
+        goal: Goal,
+        beginning: Beginning<Task>,
+        seen: Snapshot,
+        journal: &Journal,
+        custody: &Custody,
+    ) -> Result<Self, Why> {
         let (mut memo, mut task) = match beginning {
             Beginning::Nothing(why) => return Ok(Self::Nothing(why)),
             Beginning::Refuse(refusal) => return Ok(Self::Refused(refusal)),
-            Beginning::Wait { why, limit, then } => return Ok(Self::Wait { why, limit, then: then.is_some() }),
+            Beginning::Wait { why, limit, then } => {
+                return Ok(Self::Wait {
+                    why,
+                    limit,
+                    then: then.is_some(),
+                });
+            }
             Beginning::Begin(memo, task) => (*memo, task),
         };
         journal.remind(&mut memo, &mut task);
         Ok(match decide(goal, &task, &seen, &memo)? {
             Decision::Done => {
-                let ends_current =
-                    journal.current.clone().filter(|old| old.goal.yields() && old.goal == goal).is_some_and(|mut old| {
+                let ends_current = journal
+                    .current
+                    .clone()
+                    .filter(|old| old.goal.yields() && old.goal == goal)
+                    .is_some_and(|mut old| {
                         old.notice(&seen);
                         old.next(&seen) == Ok(Decision::Done)
                     });
@@ -75,7 +90,13 @@ impl Prospect {
                 if goal.effect() != Effect::ChangesClaims {
                     plan.notes.extend(notes(custody));
                 }
-                Self::Ready(Box::new(Ready { goal, seen, memo, task, plan }))
+                Self::Ready(Box::new(Ready {
+                    goal,
+                    seen,
+                    memo,
+                    task,
+                    plan,
+                }))
             }
         })
     }
@@ -86,15 +107,28 @@ impl Ready {
     #[must_use]
     pub fn required_later(&self) -> Option<Action> {
         // Before an election, any ordinal can be used for this check.
-        let ordinal = self.memo.bootstrap_node.map_or(Ordinal(self.memo.range.start), |node| node.ordinal);
-        let is_required = (self.goal == Goal::Stop || self.goal.elects()) && self.memo.range.replicas > 1;
-        is_required.then_some(Action::Bootstrap { ordinal, holds: self.memo.recovery.holds })
+        let ordinal = self
+            .memo
+            .bootstrap_node
+            .map_or(Ordinal(self.memo.range.start), |node| node.ordinal);
+        let is_required =
+            (self.goal == Goal::Stop || self.goal.elects()) && self.memo.range.replicas > 1;
+        is_required.then_some(Action::Bootstrap {
+            ordinal,
+            holds: self.memo.recovery.holds,
+        })
     }
 
     /// The operation as it is first written to the journal.
     #[must_use]
     pub fn operation(self, holder: Holder, now: Timestamp) -> Operation {
-        let Self { goal, memo, task, plan, .. } = self;
+        let Self {
+            goal,
+            memo,
+            task,
+            plan,
+            ..
+        } = self;
         let (holder, begun) = (Some(holder), Vec::new());
         Operation {
             goal,
@@ -114,7 +148,9 @@ impl Ready {
 
 fn busy(target: &Target, why: &str) -> Refusal {
     let summary = format!("{} is changing now", target.name);
-    Refusal::new(&rules::NOT_WHOLE, summary).because([why.to_owned()]).plugin(&format!("status {}", target.name))
+    Refusal::new(&rules::NOT_WHOLE, summary)
+        .because([why.to_owned()])
+        .plugin(&format!("status {}", target.name))
 }
 
 fn notes(custody: &Custody) -> Vec<String> {
@@ -124,7 +160,10 @@ fn notes(custody: &Custody) -> Vec<String> {
         )
     });
     let unknown = |kind: &str, found: &Fact<Vec<Autoscaler>>| {
-        found.known().err().map(|why| format!("It is unknown whether a {kind} targets it: {why}."))
+        found
+            .known()
+            .err()
+            .map(|why| format!("It is unknown whether a {kind} targets it: {why}."))
     };
     let horizontal = unknown("HorizontalPodAutoscaler", &custody.horizontal);
     let vertical = unknown("VerticalPodAutoscaler", &custody.vertical);
@@ -134,18 +173,27 @@ fn notes(custody: &Custody) -> Vec<String> {
 /// The warning if another client may evict a pod at the same time (safety D6).
 #[must_use]
 pub fn budget_note(budgets: &Fact<Vec<Budget>>, seen: &Snapshot) -> Option<String> {
-    let (name, first) = (&seen.target.name, Ordinal(seen.objects.stateful_set.start).pod(&seen.target.name));
+    let (name, first) = (
+        &seen.target.name,
+        Ordinal(seen.objects.stateful_set.start).pod(&seen.target.name),
+    );
     let budgets = match budgets {
         Fact::Known(budgets) => budgets,
         Fact::Unknown(why) => {
-            return Some(format!("It is unknown whether a PodDisruptionBudget prevents the eviction of a second pod: {why}."));
+            return Some(format!(
+                "It is unknown whether a PodDisruptionBudget prevents the eviction of a second pod: {why}."
+            ));
         }
     };
-    let own: Vec<&Budget> =
-        budgets.iter().filter(|budget| budget.namespace == seen.target.namespace && budget.pods.contains(&first)).collect();
+    let own: Vec<&Budget> = budgets
+        .iter()
+        .filter(|budget| budget.namespace == seen.target.namespace && budget.pods.contains(&first))
+        .collect();
     let least = own.iter().map(|budget| budget.allowed).min();
     match least {
-        None => Some(format!("{name} has no PodDisruptionBudget: a drain may evict another pod at the same time.")),
+        None => Some(format!(
+            "{name} has no PodDisruptionBudget: a drain may evict another pod at the same time."
+        )),
         Some(0 | 1) => None,
         Some(several) => Some(format!(
             "The PodDisruptionBudget of {name} allows {several} evictions at once: a drain may evict another pod at the same time."

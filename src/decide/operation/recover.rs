@@ -10,7 +10,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::election::{
-    Bar, Candidate, Election, ElectionOutcome, NoElectionReason, ReportedPosition, Trust, elect_files,
+    Bar, Candidate, Election, ElectionOutcome, NoElectionReason, ReportedPosition, Trust,
+    elect_files,
 };
 use crate::decide::operation::manager;
 use crate::decide::recover::{Route, route, were_apart, writes};
@@ -26,7 +27,9 @@ use crate::model::snapshot::Snapshot;
 use super::action::{Action, Range};
 use super::alone::is_alone;
 use super::beginning::Beginning;
-use super::bootstrapping::{afterwards, begin_again, bootstrapping, onward, running, second_cluster};
+use super::bootstrapping::{
+    afterwards, begin_again, bootstrapping, onward, running, second_cluster,
+};
 use super::choice::{RecoveryRequest, bootstrap_node, gives_up, unfit, way_out};
 use super::gates::{LEAVE, changed_outside, is_to_delete, wait};
 use super::goal::Goal;
@@ -39,7 +42,11 @@ use super::recoverable::obstacle;
 use super::stopped::{BootstrapNode, Stopped};
 use super::{hold, trial, zero};
 
-pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
+pub(super) fn begin(
+    asked: &RecoveryRequest,
+    seen: &Snapshot,
+    stopped: Option<&Stopped>,
+) -> Result<Beginning<()>, Why> {
     if asked.holds
         && let Some(refusal) = hold::impossible(seen)?
     {
@@ -47,31 +54,62 @@ pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&S
     }
     let beginning = match steering::recovery(seen, stopped).filter(|_| asked.choice.is_none()) {
         // The operator cannot be told to keep clients away.
-        Some(beginning) if !(asked.holds && matches!(beginning, Beginning::Wait { .. })) => beginning,
+        Some(beginning) if !(asked.holds && matches!(beginning, Beginning::Wait { .. })) => {
+            beginning
+        }
         _ => by_steps(asked, seen, stopped)?,
     };
-    let holding = |memo: Memo| Memo { recovery: Recovery { holds: asked.holds, ..memo.recovery }, ..memo };
+    let holding = |memo: Memo| Memo {
+        recovery: Recovery {
+            holds: asked.holds,
+            ..memo.recovery
+        },
+        ..memo
+    };
     Ok(beginning.with(holding))
 }
 
-fn by_steps(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
+fn by_steps(
+    asked: &RecoveryRequest,
+    seen: &Snapshot,
+    stopped: Option<&Stopped>,
+) -> Result<Beginning<()>, Why> {
     if let Some(beginning) = zero::begin(asked, seen, stopped)? {
         return Ok(beginning);
     }
     let choice = asked.choice.clone();
     Ok(match route(seen) {
-        Route::Nothing => Beginning::Nothing(format!("{} is healthy: there is nothing to recover", seen.target.name)),
+        Route::Nothing => Beginning::Nothing(format!(
+            "{} is healthy: there is nothing to recover",
+            seen.target.name
+        )),
         Route::Wait { why, limit, then } => {
-            let recovery = Recovery { waited: true, choice, ..Recovery::default() };
-            let memo = Memo { recovery, ..Memo::new(seen) };
+            let recovery = Recovery {
+                waited: true,
+                choice,
+                ..Recovery::default()
+            };
+            let memo = Memo {
+                recovery,
+                ..Memo::new(seen)
+            };
             // Then it only waits: members elsewhere may bring the quorum back.
-            let then = then.filter(|_| obstacle(seen, &memo).is_none()).map(|_| (Box::new(memo), ()));
+            let then = then
+                .filter(|_| obstacle(seen, &memo).is_none())
+                .map(|_| (Box::new(memo), ()));
             Beginning::Wait { why, limit, then }
         }
         Route::Bootstrap { .. } => {
             let refusal = choice.as_ref().and_then(|choice| unfit(seen, choice));
-            let recovery = Recovery { choice, began: Some(seen.taken), ..Recovery::default() };
-            let memo = Memo { recovery, ..Memo::new(seen) };
+            let recovery = Recovery {
+                choice,
+                began: Some(seen.taken),
+                ..Recovery::default()
+            };
+            let memo = Memo {
+                recovery,
+                ..Memo::new(seen)
+            };
             match refusal.or_else(|| obstacle(seen, &memo)) {
                 Some(refusal) => Beginning::Refuse(refusal),
                 None => Beginning::of(seen, ()).with(|_| memo),
@@ -93,13 +131,21 @@ impl Procedure for Recovering {
             return Ok(decision);
         }
         let now = Range::of(&seen.objects.stateful_set);
-        let Some(bootstrap_node) = memo.bootstrap_node else { return before(seen, memo, now) };
+        let Some(bootstrap_node) = memo.bootstrap_node else {
+            return before(seen, memo, now);
+        };
         Ok(match onward(seen, memo, bootstrap_node, now) {
             Some(decision) => decision,
-            None if memo.bootstrapped => Decision::Go(Plan { steps: begin_again(memo, None), ..Plan::default() }),
+            None if memo.bootstrapped => Decision::Go(Plan {
+                steps: begin_again(memo, None),
+                ..Plan::default()
+            }),
             None => {
                 let election = election(seen, memo);
-                Decision::Go(Plan { steps: bootstrap_steps(seen, memo, bootstrap_node, now, &election), ..Plan::default() })
+                Decision::Go(Plan {
+                    steps: bootstrap_steps(seen, memo, bootstrap_node, now, &election),
+                    ..Plan::default()
+                })
             }
         })
     }
@@ -110,16 +156,28 @@ impl Procedure for Recovering {
 }
 
 fn election(seen: &Snapshot, memo: &Memo) -> Election {
-    elect_files(seen, &memo.recovery.files, &memo.recovery.unread, &memo.recovery.positions)
+    elect_files(
+        seen,
+        &memo.recovery.files,
+        &memo.recovery.unread,
+        &memo.recovery.positions,
+    )
 }
 
 /// The state files with which the members start: as they are, or as the plan changes them before.
-pub(super) fn starts_with(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode) -> BTreeMap<Ordinal, Grastate> {
+pub(super) fn starts_with(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+) -> BTreeMap<Ordinal, Grastate> {
     let files = &memo.recovery.files;
     let mut changes = writes(bootstrap_node.ordinal, &election(seen, memo), files);
     let state = |(ordinal, disk): (&Ordinal, &Disk)| {
         let changed = changes.remove(ordinal).and_then(|change| change.after);
-        Some((*ordinal, changed.or_else(|| disk.grastate.parsed().cloned())?))
+        Some((
+            *ordinal,
+            changed.or_else(|| disk.grastate.parsed().cloned())?,
+        ))
     };
     files.iter().filter_map(state).collect()
 }
@@ -129,25 +187,37 @@ fn before(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
     if Groups::of(seen).primaries().next().is_some() {
         return Ok(reformed(seen, memo, now));
     }
-    if let Some(refusal) = claim_going(seen)?.or_else(|| trial::refusal(seen, memo, Goal::Recover)) {
+    if let Some(refusal) = claim_going(seen)?.or_else(|| trial::refusal(seen, memo, Goal::Recover))
+    {
         return Ok(Decision::Refuse(refusal));
     }
     let mut notes = Vec::new();
     if now.replicas > 0 {
         match route(seen) {
             Route::Bootstrap { alive } => notes.extend(stopped_too(seen, &alive)),
-            Route::Wait { then: Some(alive), limit, .. } if has_waited(seen, memo, limit) => {
+            Route::Wait {
+                then: Some(alive),
+                limit,
+                ..
+            } if has_waited(seen, memo, limit) => {
                 notes.extend(stopped_too(seen, &alive));
             }
             // Twice the time that the members get to find each other: after that time the recovery continues, instead of a timeout.
-            Route::Wait { why, limit, then } => return Ok(wait(why, if then.is_some() { 2 * limit } else { limit })),
+            Route::Wait { why, limit, then } => {
+                return Ok(wait(why, if then.is_some() { 2 * limit } else { limit }));
+            }
             // A container that has just started does not respond for a moment.
-            Route::Refused(finding) if finding.rule == &NO_PRIMARY_SEEN => return Err(Why::Failed(finding.summary)),
+            Route::Refused(finding) if finding.rule == &NO_PRIMARY_SEEN => {
+                return Err(Why::Failed(finding.summary));
+            }
             other => return Ok(Decision::Refuse(no_way(seen, &other))),
         }
     }
     if now.replicas == 0
-        && !seen.members.values().any(|member| is_to_delete(seen, member))
+        && !seen
+            .members
+            .values()
+            .any(|member| is_to_delete(seen, member))
         && let Some(pod) = seen.members.values().find_map(|member| member.pod.as_ref())
     {
         return Ok(wait(format!("{} is stopping", pod.name), LEAVE));
@@ -166,46 +236,78 @@ fn before(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
                 seen.pod_name(choice.ordinal)
             ),
         });
-        return Ok(Decision::Go(Plan { steps, notes, ..Plan::default() }));
+        return Ok(Decision::Go(Plan {
+            steps,
+            notes,
+            ..Plan::default()
+        }));
     }
     if let Some(refusal) = obstacle(seen, memo) {
-        return Ok(Decision::Refuse(refusal.plugin(&format!("operation abort {}", seen.target.name))));
+        return Ok(Decision::Refuse(
+            refusal.plugin(&format!("operation abort {}", seen.target.name)),
+        ));
     }
     let election = election(seen, memo);
     if let Some(choice) = &memo.recovery.choice {
-        return Ok(match bootstrap_node(seen, choice, memo.recovery.members, &election) {
-            Err(refusal) => Decision::Refuse(refusal),
-            Ok((bootstrap_node, loss)) => {
-                let say = format!(
-                    "use {} as the bootstrap node: you chose it, and {}",
-                    seen.pod_name(bootstrap_node.ordinal),
-                    stands(seen, bootstrap_node.ordinal, &election)
-                );
-                let elect =
-                    Step::new(format!("elect {}", seen.pod_name(bootstrap_node.ordinal)), say, Action::Elect { bootstrap_node });
-                let steps = std::iter::once(elect).chain(bootstrap_steps(seen, memo, bootstrap_node, now, &election)).collect();
-                Decision::Go(Plan { steps, losses: loss.into_iter().collect(), ..Plan::default() })
-            }
-        });
+        return Ok(
+            match bootstrap_node(seen, choice, memo.recovery.members, &election) {
+                Err(refusal) => Decision::Refuse(refusal),
+                Ok((bootstrap_node, loss)) => {
+                    let say = format!(
+                        "use {} as the bootstrap node: you chose it, and {}",
+                        seen.pod_name(bootstrap_node.ordinal),
+                        stands(seen, bootstrap_node.ordinal, &election)
+                    );
+                    let elect = Step::new(
+                        format!("elect {}", seen.pod_name(bootstrap_node.ordinal)),
+                        say,
+                        Action::Elect { bootstrap_node },
+                    );
+                    let steps = std::iter::once(elect)
+                        .chain(bootstrap_steps(seen, memo, bootstrap_node, now, &election))
+                        .collect();
+                    Decision::Go(Plan {
+                        steps,
+                        losses: loss.into_iter().collect(),
+                        ..Plan::default()
+                    })
+                }
+            },
+        );
     }
     match &election.outcome {
         ElectionOutcome::Elected { ordinal, .. } => {
             let Some(at) = election.candidates[ordinal].electable() else {
                 return Err(Why::Failed("the elected member has no position".to_owned()));
             };
-            let bootstrap_node = BootstrapNode { ordinal: *ordinal, state_uuid: at.uuid };
+            let bootstrap_node = BootstrapNode {
+                ordinal: *ordinal,
+                state_uuid: at.uuid,
+            };
             let act = Action::Elect { bootstrap_node };
-            steps.push(Step::new(format!("elect {}", seen.pod_name(*ordinal)), told(seen, *ordinal, &election), act));
+            steps.push(Step::new(
+                format!("elect {}", seen.pod_name(*ordinal)),
+                told(seen, *ordinal, &election),
+                act,
+            ));
             steps.extend(bootstrap_steps(seen, memo, bootstrap_node, now, &election));
             let notes = vec![
                 "If innodb_flush_log_at_trx_commit was not 1, a server that was killed may lack up to one second of the transactions \
                  that it acknowledged. No file shows that."
                     .to_owned(),
             ];
-            Ok(Decision::Go(Plan { steps, notes, ..Plan::default() }))
+            Ok(Decision::Go(Plan {
+                steps,
+                notes,
+                ..Plan::default()
+            }))
         }
-        ElectionOutcome::Refused(reasons) => Ok(Decision::Refuse(none_elected(seen, memo, &election, reasons))),
-        ElectionOutcome::NotNeeded { .. } => Err(Why::Failed("a stopped cluster has a primary component".to_owned())),
+        ElectionOutcome::Refused(reasons) => Ok(Decision::Refuse(none_elected(
+            seen, memo, &election, reasons,
+        ))),
+        ElectionOutcome::NotNeeded { .. } => Err(Why::Failed(
+            "a stopped cluster has a primary component".to_owned(),
+        )),
     }
 }
 
@@ -217,18 +319,38 @@ fn reformed(seen: &Snapshot, memo: &Memo, now: Range) -> Decision {
         return Decision::Refuse(no_way(seen, &Route::Nothing));
     }
     if now != memo.range {
-        let say = format!("set replicas back to {}: the members have formed a primary component again", memo.range.replicas);
-        let step = Step { unasked: true, ..Step::range("let every pod run", say, now, memo.range) };
-        return Decision::Go(Plan { steps: vec![step], ..Plan::default() });
+        let say = format!(
+            "set replicas back to {}: the members have formed a primary component again",
+            memo.range.replicas
+        );
+        let step = Step {
+            unasked: true,
+            ..Step::range("let every pod run", say, now, memo.range)
+        };
+        return Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        });
     }
     match route(seen) {
         // The chosen member was not bootstrapped, and its rows may be missing, so the operation is not complete.
-        Route::Nothing | Route::Wait { .. } if memo.recovery.choice.is_some() => Decision::Refuse(no_way(seen, &Route::Nothing)),
+        Route::Nothing | Route::Wait { .. } if memo.recovery.choice.is_some() => {
+            Decision::Refuse(no_way(seen, &Route::Nothing))
+        }
         Route::Nothing => match afterwards(seen, memo) {
             steps if steps.is_empty() => Decision::Done,
             steps => {
-                let steps = steps.into_iter().map(|step| Step { unasked: true, ..step }).collect();
-                Decision::Go(Plan { steps, ..Plan::default() })
+                let steps = steps
+                    .into_iter()
+                    .map(|step| Step {
+                        unasked: true,
+                        ..step
+                    })
+                    .collect();
+                Decision::Go(Plan {
+                    steps,
+                    ..Plan::default()
+                })
             }
         },
         Route::Wait { why, limit, .. } => wait(why, limit),
@@ -238,13 +360,19 @@ fn reformed(seen: &Snapshot, memo: &Memo, now: Range) -> Decision {
 
 /// Whether the members had their time to find each other again.
 fn has_waited(seen: &Snapshot, memo: &Memo, limit: Duration) -> bool {
-    let since = memo.recovery.began.and_then(|began| Duration::try_from(seen.taken.duration_since(began)).ok());
+    let since = memo
+        .recovery
+        .began
+        .and_then(|began| Duration::try_from(seen.taken.duration_since(began)).ok());
     memo.recovery.waited || since.is_some_and(|since| since >= limit)
 }
 
 /// Servers that still run, without a quorum.
 fn stopped_too(seen: &Snapshot, alive: &BTreeSet<Ordinal>) -> Option<String> {
-    let pods: Vec<String> = alive.iter().map(|ordinal| seen.pod_name(*ordinal)).collect();
+    let pods: Vec<String> = alive
+        .iter()
+        .map(|ordinal| seen.pod_name(*ordinal))
+        .collect();
     (!pods.is_empty()).then(|| {
         format!(
             "No quorum on {}: clients cannot use it, and it is stopped, too. `pc.bootstrap` there would be faster, but would lose \
@@ -260,7 +388,11 @@ fn looking(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
     let mut steps = Vec::new();
     // mariadb-operator bootstraps its clusters itself.
     if !is_alone(memo) && !manager::bootstraps(seen) && memo.recovery.files.is_empty() {
-        let any = memo.recovery.choice.as_ref().map_or(Ordinal(memo.range.start), |choice| choice.ordinal);
+        let any = memo
+            .recovery
+            .choice
+            .as_ref()
+            .map_or(Ordinal(memo.range.start), |choice| choice.ordinal);
         steps.extend(trial::step(seen, memo, any, std::iter::empty()));
     }
     if set.deletes_claims_when_scaled {
@@ -270,59 +402,116 @@ fn looking(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
         let say = "set replicas to 0: no member serves clients, and no server may start during the next steps";
         steps.push(Step::range("stop every pod", say, now, now.with(0)));
     }
-    let left: Vec<Ordinal> =
-        seen.members.iter().filter(|(_, member)| is_to_delete(seen, member)).map(|(ordinal, _)| *ordinal).collect();
+    let left: Vec<Ordinal> = seen
+        .members
+        .iter()
+        .filter(|(_, member)| is_to_delete(seen, member))
+        .map(|(ordinal, _)| *ordinal)
+        .collect();
     if !left.is_empty() {
         // Under OrderedReady the controller stops at the first pod that is not Ready (safety B1).
-        let say =
-            "delete the remaining pods: a server that has not opened its databases gets 1 s, any other its own grace period";
-        steps.push(Step::new("delete the pods", say, Action::DeletePods { ordinals: left }));
+        let say = "delete the remaining pods: a server that has not opened its databases gets 1 s, any other its own grace period";
+        steps.push(Step::new(
+            "delete the pods",
+            say,
+            Action::DeletePods { ordinals: left },
+        ));
     }
-    let Recovery { files, unread: failed, choice, .. } = &memo.recovery;
+    let Recovery {
+        files,
+        unread: failed,
+        choice,
+        ..
+    } = &memo.recovery;
     let tried = |ordinal: &Ordinal| files.contains_key(ordinal) || failed.contains_key(ordinal);
-    let unread: Vec<Ordinal> = memo.range.ordinals().filter(|ordinal| !tried(ordinal)).collect();
+    let unread: Vec<Ordinal> = memo
+        .range
+        .ordinals()
+        .filter(|ordinal| !tried(ordinal))
+        .collect();
     if !unread.is_empty() {
         steps.extend(reading(unread));
         return steps;
     }
     let election = election(seen, memo);
-    let datadirs: BTreeMap<Ordinal, String> =
-        election.to_recover().into_iter().map(|ordinal| (ordinal, files[&ordinal].datadir.clone())).collect();
+    let datadirs: BTreeMap<Ordinal, String> = election
+        .to_recover()
+        .into_iter()
+        .map(|ordinal| (ordinal, files[&ordinal].datadir.clone()))
+        .collect();
     // Recovery writes: only after every member was read, or its loss was accepted (safety A4).
-    let all_read = election.all_read() || choice.as_ref().is_some_and(|choice| gives_up(seen, choice, &election));
+    let all_read = election.all_read()
+        || choice
+            .as_ref()
+            .is_some_and(|choice| gives_up(seen, choice, &election));
     if !datadirs.is_empty() && all_read {
-        let names: Vec<String> = datadirs.keys().map(|ordinal| seen.pod_name(*ordinal)).collect();
-        let say = format!("recover the position of {} with `mariadbd --wsrep-recover` in helper pods", names.join(", "));
-        steps.push(Step::new("recover positions", say, Action::Recover { datadirs }));
+        let names: Vec<String> = datadirs
+            .keys()
+            .map(|ordinal| seen.pod_name(*ordinal))
+            .collect();
+        let say = format!(
+            "recover the position of {} with `mariadbd --wsrep-recover` in helper pods",
+            names.join(", ")
+        );
+        steps.push(Step::new(
+            "recover positions",
+            say,
+            Action::Recover { datadirs },
+        ));
     }
     steps
 }
 
 /// The steps that read these data directories, and recover positions if necessary.
 pub(super) fn reading(ordinals: Vec<Ordinal>) -> [Step; 2] {
-    let read = "read the state files of every member with helper pods that mount the volumes read-only";
+    let read =
+        "read the state files of every member with helper pods that mount the volumes read-only";
     let recover = "recover positions that the files do not contain, with `mariadbd --wsrep-recover` in helper pods: InnoDB does its \
                    crash recovery, as at every start";
     [
         Step::new("read the state files", read, Action::Read { ordinals }),
-        Step::new("recover positions", recover, Action::Recover { datadirs: BTreeMap::new() }),
+        Step::new(
+            "recover positions",
+            recover,
+            Action::Recover {
+                datadirs: BTreeMap::new(),
+            },
+        ),
     ]
 }
 
 /// Every step from the election to the whole cluster.
-fn bootstrap_steps(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Range, election: &Election) -> Vec<Step> {
+fn bootstrap_steps(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+    election: &Election,
+) -> Vec<Step> {
     let mut steps = Vec::new();
     let at = election.candidates[&bootstrap_node.ordinal].at();
-    let behind = |ordinal: Ordinal| election.candidates[&ordinal].at().map(|at| at.seqno) < at.map(|at| at.seqno);
-    let apart = at.map(|at| were_apart(at, election, &memo.recovery.files)).unwrap_or_default();
-    let mut writes: Vec<_> = writes(bootstrap_node.ordinal, election, &memo.recovery.files).into_iter().collect();
+    let behind = |ordinal: Ordinal| {
+        election.candidates[&ordinal].at().map(|at| at.seqno) < at.map(|at| at.seqno)
+    };
+    let apart = at
+        .map(|at| were_apart(at, election, &memo.recovery.files))
+        .unwrap_or_default();
+    let mut writes: Vec<_> = writes(bootstrap_node.ordinal, election, &memo.recovery.files)
+        .into_iter()
+        .collect();
     // Only their own files show that they were apart. So members that may have been with them are written first.
     writes.sort_by_key(|(ordinal, _)| apart.contains(ordinal));
     for (ordinal, change) in writes {
         let pod = seen.pod_name(ordinal);
-        let seqno = change.after.as_ref().and_then(|state| state.seqno).map_or_else(String::new, |seqno| seqno.to_string());
+        let seqno = change
+            .after
+            .as_ref()
+            .and_then(|state| state.seqno)
+            .map_or_else(String::new, |seqno| seqno.to_string());
         let say = if ordinal == bootstrap_node.ordinal {
-            format!("write seqno {seqno} and safe_to_bootstrap 1 into grastate.dat of {pod}: the cluster keeps its state UUID")
+            format!(
+                "write seqno {seqno} and safe_to_bootstrap 1 into grastate.dat of {pod}: the cluster keeps its state UUID"
+            )
         } else if seqno.is_empty() && behind(ordinal) && !apart.contains(&ordinal) {
             format!(
                 "remove the position from grastate.dat of {pod}, so that it takes an SST: another member was Primary without the \
@@ -334,13 +523,29 @@ fn bootstrap_steps(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, 
                  the bootstrap node. Rows that only it may have are erased"
             )
         } else if seqno.is_empty() {
-            format!("remove the position from grastate.dat of {pod}, so that it takes an SST: it is ahead of the bootstrap node")
+            format!(
+                "remove the position from grastate.dat of {pod}, so that it takes an SST: it is ahead of the bootstrap node"
+            )
         } else {
-            format!("write seqno {seqno} into grastate.dat of {pod}, so that it can join without an SST")
+            format!(
+                "write seqno {seqno} into grastate.dat of {pod}, so that it can join without an SST"
+            )
         };
         let datadir = memo.recovery.files[&ordinal].datadir.clone();
-        let undo = Some(Action::Write { ordinal, datadir: datadir.clone(), change: change.reversed() });
-        let step = Step::new(format!("write grastate.dat of {pod}"), say, Action::Write { ordinal, datadir, change });
+        let undo = Some(Action::Write {
+            ordinal,
+            datadir: datadir.clone(),
+            change: change.reversed(),
+        });
+        let step = Step::new(
+            format!("write grastate.dat of {pod}"),
+            say,
+            Action::Write {
+                ordinal,
+                datadir,
+                change,
+            },
+        );
         steps.push(Step { undo, ..step });
     }
     steps.extend(bootstrapping(seen, memo, bootstrap_node, now));
@@ -351,7 +556,10 @@ fn bootstrap_steps(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, 
 /// The elected member and the reason, before anything is started (safety A10).
 fn told(seen: &Snapshot, elected: Ordinal, election: &Election) -> String {
     let pod = seen.pod_name(elected);
-    format!("use {pod} as the bootstrap node: {}. No known data is lost", stands(seen, elected, election))
+    format!(
+        "use {pod} as the bootstrap node: {}. No known data is lost",
+        stands(seen, elected, election)
+    )
 }
 
 /// The positions of the bootstrap node and of the others.
@@ -359,65 +567,112 @@ fn stands(seen: &Snapshot, bootstrap_node: Ordinal, election: &Election) -> Stri
     let at = |candidate: &Candidate| match candidate.at() {
         Some(at) if candidate.electable().is_some() => format!("at {}", at.seqno),
         Some(at) => format!("at {}, but its data must not be used", at.seqno),
-        None if matches!(candidate.trust, Trust::Unread(_)) => "given up, because its files could not be read".to_owned(),
+        None if matches!(candidate.trust, Trust::Unread(_)) => {
+            "given up, because its files could not be read".to_owned()
+        }
         None => "without a position, and its data must not be used".to_owned(),
     };
     let own = &election.candidates[&bootstrap_node];
-    let history = own.electable().map(|at| at.uuid.to_string()).unwrap_or_default();
+    let history = own
+        .electable()
+        .map(|at| at.uuid.to_string())
+        .unwrap_or_default();
     let others: Vec<String> = election
         .candidates
         .iter()
         .filter(|(ordinal, _)| **ordinal != bootstrap_node)
         .map(|(ordinal, candidate)| format!("{} is {}", seen.pod_name(*ordinal), at(candidate)))
         .collect();
-    let others = if others.is_empty() { String::new() } else { format!("; {}", others.join(", ")) };
+    let others = if others.is_empty() {
+        String::new()
+    } else {
+        format!("; {}", others.join(", "))
+    };
     format!("it is {} of {history}{others}", at(own))
 }
 
 /// Whether no data directory has a state file of Galera: the servers replicated in another way, or not at all.
 fn ran_without_galera(election: &Election) -> bool {
-    let has_none = |trust: &Trust| matches!(trust, Trust::Never(bars) if bars.contains(&Bar::NoGrastate));
-    !election.candidates.is_empty() && election.candidates.values().all(|candidate| has_none(&candidate.trust))
+    let has_none =
+        |trust: &Trust| matches!(trust, Trust::Never(bars) if bars.contains(&Bar::NoGrastate));
+    !election.candidates.is_empty()
+        && election
+            .candidates
+            .values()
+            .all(|candidate| has_none(&candidate.trust))
 }
 
 /// Why no member can be elected.
-fn none_elected(seen: &Snapshot, memo: &Memo, election: &Election, reasons: &[NoElectionReason]) -> Refusal {
+fn none_elected(
+    seen: &Snapshot,
+    memo: &Memo,
+    election: &Election,
+    reasons: &[NoElectionReason],
+) -> Refusal {
     let name = &seen.target.name;
     if let Some(members) = memo.recovery.members
         && ran_without_galera(election)
     {
-        let summary =
-            format!("{name} is no Galera cluster, as its files show: no member has to be bootstrapped, and all can start");
-        let absent = seen.members.keys().map(|ordinal| format!("grastate.dat of {}: missing", seen.pod_name(*ordinal)));
-        let refusal = Refusal::new(&rules::NOT_THIS_KIND, summary).because(absent.collect::<Vec<_>>());
+        let summary = format!(
+            "{name} is no Galera cluster, as its files show: no member has to be bootstrapped, and all can start"
+        );
+        let absent = seen
+            .members
+            .keys()
+            .map(|ordinal| format!("grastate.dat of {}: missing", seen.pod_name(*ordinal)));
+        let refusal =
+            Refusal::new(&rules::NOT_THIS_KIND, summary).because(absent.collect::<Vec<_>>());
         return refusal.kubectl(&format!("scale statefulset {name} --replicas={members}"));
     }
     let pods = |ordinals: &mut dyn Iterator<Item = &Ordinal>| -> String {
-        ordinals.map(|ordinal| seen.pod_name(*ordinal)).collect::<Vec<_>>().join(", ")
+        ordinals
+            .map(|ordinal| seen.pod_name(*ordinal))
+            .collect::<Vec<_>>()
+            .join(", ")
     };
     let because = reasons.iter().map(|reason| match reason {
         NoElectionReason::VolumesUnseen(why) => format!("PVCs: {why}"),
-        NoElectionReason::MayBePrimary(hidden) => format!("servers that may run: {}", pods(&mut hidden.keys())),
+        NoElectionReason::MayBePrimary(hidden) => {
+            format!("servers that may run: {}", pods(&mut hidden.keys()))
+        }
         NoElectionReason::Unread(unread) => {
-            let told = unread.iter().map(|(ordinal, why)| format!("{} ({why})", seen.pod_name(*ordinal)));
-            format!("files that could not be read: {}", told.collect::<Vec<_>>().join("; "))
+            let told = unread
+                .iter()
+                .map(|(ordinal, why)| format!("{} ({why})", seen.pod_name(*ordinal)));
+            format!(
+                "files that could not be read: {}",
+                told.collect::<Vec<_>>().join("; ")
+            )
         }
         NoElectionReason::Histories(histories) => {
-            let told = histories.iter().map(|(uuid, of)| format!("{uuid} on {}", pods(&mut of.iter())));
+            let told = histories
+                .iter()
+                .map(|(uuid, of)| format!("{uuid} on {}", pods(&mut of.iter())));
             format!("state UUIDs: {}", told.collect::<Vec<_>>().join("; "))
         }
         NoElectionReason::PositionUnknown(of) => {
-            let told = of.iter().map(|ordinal| match &election.candidates[ordinal] {
-                // Why the recovery failed; of the others it was not tried.
-                Candidate { position: ReportedPosition::Unknown(why), recovery_tried: true, .. } => {
-                    format!("{} ({why})", seen.pod_name(*ordinal))
-                }
-                _ => seen.pod_name(*ordinal),
-            });
+            let told = of
+                .iter()
+                .map(|ordinal| match &election.candidates[ordinal] {
+                    // Why the recovery failed; of the others it was not tried.
+                    Candidate {
+                        position: ReportedPosition::Unknown(why),
+                        recovery_tried: true,
+                        ..
+                    } => {
+                        format!("{} ({why})", seen.pod_name(*ordinal))
+                    }
+                    _ => seen.pod_name(*ordinal),
+                });
             format!("unknown positions: {}", told.collect::<Vec<_>>().join(", "))
         }
-        NoElectionReason::DistrustedAhead { ordinals, from, to, .. } => {
-            format!("write sets {from} to {to}: only on {}, whose data must not be used", pods(&mut ordinals.iter()))
+        NoElectionReason::DistrustedAhead {
+            ordinals, from, to, ..
+        } => {
+            format!(
+                "write sets {from} to {to}: only on {}, whose data must not be used",
+                pods(&mut ordinals.iter())
+            )
         }
         NoElectionReason::NoneComplete => "complete data directories: none".to_owned(),
     });
@@ -431,7 +686,10 @@ fn none_elected(seen: &Snapshot, memo: &Memo, election: &Election, reasons: &[No
     let members = memo.recovery.members;
     let again = members.map(|members| format!("galera recover {name} --replicas {members}"));
     // After the abort: this accepts the loss of the data that could not be read.
-    again.into_iter().chain(way_out(seen, members, election)).fold(refusal, |refusal, way| refusal.plugin(&way))
+    again
+        .into_iter()
+        .chain(way_out(seen, members, election))
+        .fold(refusal, |refusal, way| refusal.plugin(&way))
 }
 
 /// Why there is no recovery, and what to do instead.
@@ -440,13 +698,23 @@ fn no_way(seen: &Snapshot, route: &Route) -> Refusal {
     match route {
         Route::Refused(finding) => Refusal::of(finding),
         Route::Rebuild(members) => {
-            let pods: Vec<String> = members.keys().map(|ordinal| seen.pod_name(*ordinal)).collect();
-            let summary = format!("the cluster has a primary component, and {} does not rejoin it by itself", pods.join(", "));
-            let refusal = Refusal::new(&rules::NEEDS_COPY, summary).because(members.values().cloned());
-            pods.iter().fold(refusal, |refusal, pod| refusal.plugin(&format!("rebuild {pod}")))
+            let pods: Vec<String> = members
+                .keys()
+                .map(|ordinal| seen.pod_name(*ordinal))
+                .collect();
+            let summary = format!(
+                "the cluster has a primary component, and {} does not rejoin it by itself",
+                pods.join(", ")
+            );
+            let refusal =
+                Refusal::new(&rules::NEEDS_COPY, summary).because(members.values().cloned());
+            pods.iter().fold(refusal, |refusal, pod| {
+                refusal.plugin(&format!("rebuild {pod}"))
+            })
         }
         Route::Nothing | Route::Wait { .. } | Route::Bootstrap { .. } => {
-            let summary = format!("{name} has changed during this operation: a server is Primary again");
+            let summary =
+                format!("{name} has changed during this operation: a server is Primary again");
             Refusal::new(&rules::CHANGED_OUTSIDE, summary).plugin(&format!("status {name}"))
         }
     }

@@ -21,38 +21,83 @@ pub fn obstacle(seen: &Snapshot, memo: &Memo) -> Option<Refusal> {
         .members
         .iter()
         .filter_map(|(ordinal, member)| Some((*ordinal, member.files.known().ok()?)))
-        .chain(memo.recovery.files.iter().map(|(ordinal, disk)| (*ordinal, disk)))
+        .chain(
+            memo.recovery
+                .files
+                .iter()
+                .map(|(ordinal, disk)| (*ordinal, disk)),
+        )
         .collect();
     let is_chosen = memo.recovery.choice.is_some();
-    older_image(seen, memo, &files).or_else(|| if is_chosen { None } else { members_elsewhere(seen, memo, &files) })
+    older_image(seen, memo, &files).or_else(|| {
+        if is_chosen {
+            None
+        } else {
+            members_elsewhere(seen, memo, &files)
+        }
+    })
 }
 
 /// The last primary component had more members with data than this StatefulSet: they may be Primary now, or have more.
-fn members_elsewhere(seen: &Snapshot, memo: &Memo, files: &BTreeMap<Ordinal, &Disk>) -> Option<Refusal> {
+fn members_elsewhere(
+    seen: &Snapshot,
+    memo: &Memo,
+    files: &BTreeMap<Ordinal, &Disk>,
+) -> Option<Refusal> {
     // Another client may have scaled the set in since.
-    let own = memo.range.replicas.max(members(seen).unwrap_or_default()).max(u32::try_from(seen.members.len()).ok()?) as usize;
-    let galera = seen.members.values().filter_map(|member| member.server.known().ok()?.galera.as_ref());
+    let own = memo
+        .range
+        .replicas
+        .max(members(seen).unwrap_or_default())
+        .max(u32::try_from(seen.members.len()).ok()?) as usize;
+    let galera = seen
+        .members
+        .values()
+        .filter_map(|member| member.server.known().ok()?.galera.as_ref());
     // An arbitrator has no address.
-    let with_data = |view: &[ViewMember]| view.iter().filter(|row| !row.address.is_empty()).cloned().collect::<Vec<_>>();
-    let last = galera.map(|galera| with_data(&galera.view)).max_by_key(Vec::len).unwrap_or_default();
-    let others = last.iter().filter(|row| Ordinal::of_pod(&seen.target.name, &row.name).is_none());
+    let with_data = |view: &[ViewMember]| {
+        view.iter()
+            .filter(|row| !row.address.is_empty())
+            .cloned()
+            .collect::<Vec<_>>()
+    };
+    let last = galera
+        .map(|galera| with_data(&galera.view))
+        .max_by_key(Vec::len)
+        .unwrap_or_default();
+    let others = last
+        .iter()
+        .filter(|row| Ordinal::of_pod(&seen.target.name, &row.name).is_none());
     let mut because: Vec<String> = others
         .filter(|_| last.len() > own)
-        .map(|row| format!("member of the last primary component: {} ({})", row.name, row.address))
+        .map(|row| {
+            format!(
+                "member of the last primary component: {} ({})",
+                row.name, row.address
+            )
+        })
         .collect();
-    because.extend(files.iter().filter_map(|(ordinal, disk)| match &disk.gvwstate {
-        // One of them may be an arbitrator.
-        StateFile::Parsed(view) if view.members.len() > own + 1 => Some(format!(
-            "members in gvwstate.dat of {}: {}; the StatefulSet has {own}",
-            seen.pod_name(*ordinal),
-            view.members.len()
-        )),
-        _ => None,
-    }));
+    because.extend(
+        files
+            .iter()
+            .filter_map(|(ordinal, disk)| match &disk.gvwstate {
+                // One of them may be an arbitrator.
+                StateFile::Parsed(view) if view.members.len() > own + 1 => Some(format!(
+                    "members in gvwstate.dat of {}: {}; the StatefulSet has {own}",
+                    seen.pod_name(*ordinal),
+                    view.members.len()
+                )),
+                _ => None,
+            }),
+    );
     (!because.is_empty()).then(|| {
         let name = &seen.target.name;
-        let summary = format!("the Galera cluster of {name} has members that are no pods of this StatefulSet");
-        Refusal::new(&rules::MEMBERS_ELSEWHERE, summary).because(because).plugin(&format!("status {name}"))
+        let summary = format!(
+            "the Galera cluster of {name} has members that are no pods of this StatefulSet"
+        );
+        Refusal::new(&rules::MEMBERS_ELSEWHERE, summary)
+            .because(because)
+            .plugin(&format!("status {name}"))
     })
 }
 
@@ -65,13 +110,21 @@ fn older_image(seen: &Snapshot, memo: &Memo, files: &BTreeMap<Ordinal, &Disk>) -
         Some((*ordinal, version)).filter(|(_, version)| version.is_of_later_series(&template))
     });
     let (ordinal, version) = opened.max_by(|(_, one), (_, other)| one.cmp(other))?;
-    let summary =
-        format!("the data of {} was opened by MariaDB {version}, and the pod template has {template}", seen.pod_name(ordinal));
-    let refusal =
-        Refusal::new(&rules::OLDER_IMAGE, summary).because([format!("image in the pod template: {}", set.layout.image)]);
-    let ran = memo.images.values().find(|image| tag_version(image).is_some_and(|ran| ran.series() == version.series()));
+    let summary = format!(
+        "the data of {} was opened by MariaDB {version}, and the pod template has {template}",
+        seen.pod_name(ordinal)
+    );
+    let refusal = Refusal::new(&rules::OLDER_IMAGE, summary)
+        .because([format!("image in the pod template: {}", set.layout.image)]);
+    let ran = memo
+        .images
+        .values()
+        .find(|image| tag_version(image).is_some_and(|ran| ran.series() == version.series()));
     Some(match ran {
-        Some(image) => refusal.kubectl(&format!("set image sts {} {}={image}", set.name, set.layout.container)),
+        Some(image) => refusal.kubectl(&format!(
+            "set image sts {} {}={image}",
+            set.name, set.layout.container
+        )),
         None => refusal.plugin(&format!("status {}", set.name)),
     })
 }
@@ -94,7 +147,11 @@ mod tests {
         let with = |name: &'static str, address: &'static str| {
             refused(move |seen| {
                 let view = &mut galera_of(seen, 0).view;
-                let row = ViewMember { name: name.to_owned(), address: address.to_owned(), ..view[0].clone() };
+                let row = ViewMember {
+                    name: name.to_owned(),
+                    address: address.to_owned(),
+                    ..view[0].clone()
+                };
                 view.push(row);
             })
         };
@@ -107,7 +164,10 @@ mod tests {
         let opened = |version: &'static str| {
             refused(move |seen| {
                 seen.objects.stateful_set.layout.image = "mariadb:10.11.18".to_owned();
-                let Fact::Known(disk) = &mut seen.members.get_mut(&Ordinal(2)).unwrap().files else { panic!("files") };
+                let Fact::Known(disk) = &mut seen.members.get_mut(&Ordinal(2)).unwrap().files
+                else {
+                    panic!("files")
+                };
                 disk.upgrade_info = Some(version.to_owned());
             })
         };

@@ -44,7 +44,8 @@ pub(super) fn begin(only: Option<Ordinal>, seen: &Snapshot) -> Result<Beginning<
     let set = &seen.objects.stateful_set;
     if let Some(ordinal) = only.filter(|ordinal| !set.wants(*ordinal)) {
         let summary = format!("{} is not a pod of {}", seen.pod_name(ordinal), set.name);
-        let refusal = Refusal::new(&rules::NOT_THIS_KIND, summary).because([format!("spec.replicas: {}", set.replicas)]);
+        let refusal = Refusal::new(&rules::NOT_THIS_KIND, summary)
+            .because([format!("spec.replicas: {}", set.replicas)]);
         return Ok(Beginning::Refuse(refusal));
     }
     let asked = |ordinal: &Ordinal| only.is_none_or(|only| only == *ordinal);
@@ -55,7 +56,9 @@ pub(super) fn begin(only: Option<Ordinal>, seen: &Snapshot) -> Result<Beginning<
         .collect();
     if pods.is_empty() {
         let what = only.map_or_else(|| set.name.clone(), |ordinal| seen.pod_name(ordinal));
-        return Ok(Beginning::Nothing(format!("{what} has no pod that could be restarted")));
+        return Ok(Beginning::Nothing(format!(
+            "{what} has no pod that could be restarted"
+        )));
     }
     let broken = broken(seen, &pods, only);
     let formation = match of_down(seen, &broken) {
@@ -67,15 +70,24 @@ pub(super) fn begin(only: Option<Ordinal>, seen: &Snapshot) -> Result<Beginning<
     };
     if let Err(why) = whole(formation, seen, &broken) {
         let summary = format!("{} is not healthy, so no pod of it is restarted", set.name);
-        let refusal =
-            Refusal::new(&rules::NOT_SETTLED, summary).may_pass().because([why]).plugin(&format!("status {}", set.name));
+        let refusal = Refusal::new(&rules::NOT_SETTLED, summary)
+            .may_pass()
+            .because([why])
+            .plugin(&format!("status {}", set.name));
         return Ok(Beginning::Refuse(refusal));
     }
     let due: Vec<Ordinal> = pods.keys().copied().collect();
     if let Some(refusal) = writable::refused(seen, formation, &due) {
         return Ok(Beginning::Refuse(refusal));
     }
-    Ok(Beginning::of(seen, Restart { pods, only, formation }))
+    Ok(Beginning::of(
+        seen,
+        Restart {
+            pods,
+            only,
+            formation,
+        },
+    ))
 }
 
 /// Kubernetes evicts no pod that several PodDisruptionBudgets cover, whatever they allow.
@@ -93,33 +105,54 @@ pub fn never_evicted(seen: &Snapshot, plan: &Plan, budgets: &[Budget]) -> Option
 }
 
 /// The pod that the user named, if its server does not respond or does not start: the restart is to repair it.
-fn broken(seen: &Snapshot, pods: &BTreeMap<Ordinal, String>, only: Option<Ordinal>) -> BTreeSet<Ordinal> {
+fn broken(
+    seen: &Snapshot,
+    pods: &BTreeMap<Ordinal, String>,
+    only: Option<Ordinal>,
+) -> BTreeSet<Ordinal> {
     let unwell = |ordinal: &Ordinal| {
         let member = &seen.members[ordinal];
         member.server.known().is_err() || does_not_start(seen, *ordinal).is_some()
     };
-    pods.keys().copied().filter(|ordinal| only == Some(*ordinal) && unwell(ordinal)).collect()
+    pods.keys()
+        .copied()
+        .filter(|ordinal| only == Some(*ordinal) && unwell(ordinal))
+        .collect()
 }
 
 /// The formation of a StatefulSet whose primary or only server does not run: a restart of its pod interrupts nothing. `None`: it runs, or
 /// that is unknown.
 fn of_down(seen: &Snapshot, broken: &BTreeSet<Ordinal>) -> Option<Formation> {
-    let is_down = |ordinal: &&Ordinal| !matches!(standing(seen, **ordinal), Standing::Up | Standing::Unseen(_));
+    let is_down = |ordinal: &&Ordinal| {
+        !matches!(
+            standing(seen, **ordinal),
+            Standing::Up | Standing::Unseen(_)
+        )
+    };
     let ordinal = *broken.first().filter(is_down)?;
     match Topology::of(seen) {
         Topology::Unknown { .. } => Some(Formation::Alone { ordinal }),
         // All others replicate from it, so it was writable.
-        Topology::Replication { primary: Primary::Pod(primary) } if primary == ordinal => {
-            Some(Formation::Replication { primary, writable: true })
-        }
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } if primary == ordinal => Some(Formation::Replication {
+            primary,
+            writable: true,
+        }),
         _ => None,
     }
 }
 
 /// As [`Formation::whole`]. If the primary itself is to be repaired, the replicas cannot be in sync.
 fn whole(formation: Formation, seen: &Snapshot, broken: &BTreeSet<Ordinal>) -> Result<(), String> {
-    let waits = formation.primary().is_some_and(|primary| broken.contains(&primary));
-    if waits { Ok(()) } else { formation.whole(seen, broken) }
+    let waits = formation
+        .primary()
+        .is_some_and(|primary| broken.contains(&primary));
+    if waits {
+        Ok(())
+    } else {
+        formation.whole(seen, broken)
+    }
 }
 
 /// Whether the restart is to repair the primary itself: then there is no server to compare the replicas with.
@@ -135,28 +168,47 @@ impl Procedure for Restart {
     }
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        let pods = self.only.map_or_else(|| format!("Every pod of {}", seen.target.name), |ordinal| seen.pod_name(ordinal));
-        Completion::new(format!("{pods} was restarted, and all members are healthy."))
+        let pods = self.only.map_or_else(
+            || format!("Every pod of {}", seen.target.name),
+            |ordinal| seen.pod_name(ordinal),
+        );
+        Completion::new(format!(
+            "{pods} was restarted, and all members are healthy."
+        ))
     }
 
     fn abort_summary(&self, seen: &Snapshot, _memo: &Memo, _reverted: Completion) -> Completion {
-        Completion::new(format!("The restart of {} was ended. Pods that have restarted stay as they are.", seen.target.name))
+        Completion::new(format!(
+            "The restart of {} was ended. Pods that have restarted stay as they are.",
+            seen.target.name
+        ))
     }
 
     /// Restarts are not reverted, but a restarted primary is made writable again, as before (safety E5).
     fn back(&self, seen: &Snapshot, _memo: &Memo, _begun: &[Begun]) -> Decision {
         let due = due(seen, self);
-        let restarted = |ordinal: &Ordinal| self.pods.contains_key(ordinal) && !due.contains(ordinal);
+        let restarted =
+            |ordinal: &Ordinal| self.pods.contains_key(ordinal) && !due.contains(ordinal);
         match self.formation {
-            Formation::Replication { primary, writable: true } if restarted(&primary) && !manager::sets_roles(seen) => {
-                reopened(seen, primary)
-            }
+            Formation::Replication {
+                primary,
+                writable: true,
+            } if restarted(&primary) && !manager::sets_roles(seen) => reopened(seen, primary),
             _ => Decision::Done,
         }
     }
 
-    fn confirmed(&self, first: &Snapshot, second: &Snapshot, _aborting: bool) -> Result<(), String> {
-        if mends_primary(second, self) { Ok(()) } else { self.formation.confirmed(first, second) }
+    fn confirmed(
+        &self,
+        first: &Snapshot,
+        second: &Snapshot,
+        _aborting: bool,
+    ) -> Result<(), String> {
+        if mends_primary(second, self) {
+            Ok(())
+        } else {
+            self.formation.confirmed(first, second)
+        }
     }
 
     fn measures_stops(&self) -> bool {
@@ -173,7 +225,10 @@ impl Procedure for Restart {
 
     fn learns(&mut self, act: &Action, _learned: &Learned, _aborting: bool) {
         if let Action::MovePrimary { to } = act {
-            self.formation = Formation::Replication { primary: *to, writable: true };
+            self.formation = Formation::Replication {
+                primary: *to,
+                writable: true,
+            };
         }
     }
 }
@@ -186,19 +241,35 @@ fn decide(seen: &Snapshot, memo: &Memo, restart: &Restart) -> Result<Decision, W
         return Ok(decision);
     }
     let due = due(seen, restart);
-    let broken = broken(seen, &due.iter().map(|ordinal| (*ordinal, String::new())).collect(), restart.only);
-    let restarted = |ordinal: &Ordinal| restart.pods.contains_key(ordinal) && !due.contains(ordinal);
+    let broken = broken(
+        seen,
+        &due.iter()
+            .map(|ordinal| (*ordinal, String::new()))
+            .collect(),
+        restart.only,
+    );
+    let restarted =
+        |ordinal: &Ordinal| restart.pods.contains_key(ordinal) && !due.contains(ordinal);
     if let Some(refusal) = bootstrapped_apart(seen, restarted) {
         return Ok(Decision::Refuse(refusal));
     }
     if let Some(step) = restart.formation.corrected(seen, restarted) {
-        return Ok(Decision::Go(Plan { steps: vec![step], ..Plan::default() }));
+        return Ok(Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }));
     }
     if let Err(why) = whole(restart.formation, seen, &broken) {
         return Ok(wait(why, BACK));
     }
-    let Some(first) = due.first() else { return Ok(Decision::Done) };
-    if let Some(why) = restart.formation.holds_back(seen, *first).filter(|_| !broken.contains(first)) {
+    let Some(first) = due.first() else {
+        return Ok(Decision::Done);
+    };
+    if let Some(why) = restart
+        .formation
+        .holds_back(seen, *first)
+        .filter(|_| !broken.contains(first))
+    {
         return Ok(wait(why, BACK));
     }
     let mut steps = Vec::new();
@@ -214,8 +285,22 @@ fn decide(seen: &Snapshot, memo: &Memo, restart: &Restart) -> Result<Decision, W
             steps.extend(restart.formation.will_make_writable(seen));
         }
     }
-    let notes = restart.formation.moving_note(seen, &due).into_iter().chain(writable::note(seen, restart.formation)).collect();
-    Ok(heeded(seen, memo, Decision::Go(Plan { steps, notes, ..Plan::default() }), &due))
+    let notes = restart
+        .formation
+        .moving_note(seen, &due)
+        .into_iter()
+        .chain(writable::note(seen, restart.formation))
+        .collect();
+    Ok(heeded(
+        seen,
+        memo,
+        Decision::Go(Plan {
+            steps,
+            notes,
+            ..Plan::default()
+        }),
+        &due,
+    ))
 }
 
 /// Makes a restarted primary writable, unless another server is the primary by now.
@@ -225,10 +310,14 @@ fn reopened(seen: &Snapshot, primary: Ordinal) -> Decision {
         return Decision::Done;
     }
     match server(seen, primary) {
-        None => wait(format!("{} does not respond yet", seen.pod_name(primary)), BACK),
-        Some(server) if server.channels.is_empty() => {
-            Decision::Go(Plan { steps: vec![make_writable(seen, primary)], ..Plan::default() })
-        }
+        None => wait(
+            format!("{} does not respond yet", seen.pod_name(primary)),
+            BACK,
+        ),
+        Some(server) if server.channels.is_empty() => Decision::Go(Plan {
+            steps: vec![make_writable(seen, primary)],
+            ..Plan::default()
+        }),
         Some(_) => Decision::Done,
     }
 }
@@ -236,29 +325,58 @@ fn reopened(seen: &Snapshot, primary: Ordinal) -> Decision {
 /// The pods that were not replaced yet, the highest ordinal first, the primary last.
 fn due(seen: &Snapshot, restart: &Restart) -> Vec<Ordinal> {
     let still = |(ordinal, uid): &(&Ordinal, &String)| {
-        let pod: Option<&Pod> = seen.members.get(ordinal).and_then(|member| member.pod.as_ref());
+        let pod: Option<&Pod> = seen
+            .members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref());
         pod.is_some_and(|pod| pod.uid == **uid)
     };
-    let mut due: Vec<Ordinal> = restart.pods.iter().filter(still).map(|(ordinal, _)| *ordinal).collect();
-    due.sort_by_key(|ordinal| (restart.formation.primary() == Some(*ordinal), std::cmp::Reverse(*ordinal)));
+    let mut due: Vec<Ordinal> = restart
+        .pods
+        .iter()
+        .filter(still)
+        .map(|(ordinal, _)| *ordinal)
+        .collect();
+    due.sort_by_key(|ordinal| {
+        (
+            restart.formation.primary() == Some(*ordinal),
+            std::cmp::Reverse(*ordinal),
+        )
+    });
     due
 }
 
 fn step(seen: &Snapshot, ordinal: Ordinal, restart: &Restart, broken: bool) -> Step {
     let pod = seen.pod_name(ordinal);
     let then = match restart.formation {
-        Formation::Galera { .. } => "until it is Synced again in one primary component with all others",
+        Formation::Galera { .. } => {
+            "until it is Synced again in one primary component with all others"
+        }
         Formation::Replication { primary, .. } if primary == ordinal => {
             "until it serves clients again; it is the primary, so no client can write until then"
         }
-        Formation::Replication { .. } | Formation::Replicas => "until it replicates from the primary again and has caught up",
-        Formation::Single => "until its server responds again; there is no other one for clients until then",
+        Formation::Replication { .. } | Formation::Replicas => {
+            "until it replicates from the primary again and has caught up"
+        }
+        Formation::Single => {
+            "until its server responds again; there is no other one for clients until then"
+        }
         Formation::Alone { .. } => "until its server responds again",
     };
     let id = format!("restart {pod}");
     if broken {
         let say = format!("delete {pod}, whose server does not work, and wait {then}");
-        return Step::new(id, say, Action::DeletePods { ordinals: vec![ordinal] });
+        return Step::new(
+            id,
+            say,
+            Action::DeletePods {
+                ordinals: vec![ordinal],
+            },
+        );
     }
-    Step::new(id, format!("evict {pod}, and wait {then}"), Action::Evict { ordinal })
+    Step::new(
+        id,
+        format!("evict {pod}, and wait {then}"),
+        Action::Evict { ordinal },
+    )
 }

@@ -82,7 +82,13 @@ impl Restoring {
     /// The databases, for a sentence.
     #[must_use]
     pub fn names(&self) -> String {
-        listed(&self.databases.iter().map(String::as_str).collect::<Vec<_>>())
+        listed(
+            &self
+                .databases
+                .iter()
+                .map(String::as_str)
+                .collect::<Vec<_>>(),
+        )
     }
 
     /// The servers that accepted writes before, and do not now.
@@ -98,15 +104,31 @@ impl Restoring {
     /// The step that saves what clients wrote since the load began. `is_writable`: a server accepts writes now.
     fn save_later(&self, into: Ordinal, is_writable: bool) -> Option<Step> {
         (self.is_incomplete() && (self.written || is_writable)).then(|| {
-            let (databases, file) = (self.databases.clone(), format!("{}.{}", self.save_to, self.later.len() + 2));
-            let say = format!("save what clients have written to {} since the load began to {file}", self.names());
-            Step::new("save later writes", say, Action::Save { ordinal: into, databases, file })
+            let (databases, file) = (
+                self.databases.clone(),
+                format!("{}.{}", self.save_to, self.later.len() + 2),
+            );
+            let say = format!(
+                "save what clients have written to {} since the load began to {file}",
+                self.names()
+            );
+            Step::new(
+                "save later writes",
+                say,
+                Action::Save {
+                    ordinal: into,
+                    databases,
+                    file,
+                },
+            )
         })
     }
 }
 
 pub(super) fn begin(asked: &Replacement, seen: &Snapshot) -> Beginning<Restoring> {
-    restoring(asked, seen).map_or_else(Beginning::Refuse, |restoring| Beginning::of(seen, restoring))
+    restoring(asked, seen).map_or_else(Beginning::Refuse, |restoring| {
+        Beginning::of(seen, restoring)
+    })
 }
 
 /// The server that a dump is loaded into, if one can be loaded now.
@@ -117,12 +139,20 @@ pub fn obstacle(seen: &Snapshot) -> Result<Ordinal, Refusal> {
     let name = &seen.target.name;
     let no_target = |why: String| {
         let summary = format!("the backup cannot be loaded into {name} now");
-        Refusal::new(&rules::NO_TARGET, summary).because([why]).plugin(&format!("status {name}"))
+        Refusal::new(&rules::NO_TARGET, summary)
+            .because([why])
+            .plugin(&format!("status {name}"))
     };
     let into = into(seen).map_err(|failure| no_target(failure.message))?;
     // A server that returns during the restore would accept writes.
-    if let Some((ordinal, why)) = seen.expected().find_map(|(ordinal, member)| Some((ordinal, member.server.known().err()?))) {
-        return Err(no_target(format!("{} cannot be made read-only: {why}", seen.pod_name(ordinal))));
+    if let Some((ordinal, why)) = seen
+        .expected()
+        .find_map(|(ordinal, member)| Some((ordinal, member.server.known().err()?)))
+    {
+        return Err(no_target(format!(
+            "{} cannot be made read-only: {why}",
+            seen.pod_name(ordinal)
+        )));
     }
     Ok(into)
 }
@@ -131,7 +161,10 @@ fn restoring(asked: &Replacement, seen: &Snapshot) -> Result<Restoring, Refusal>
     let (into, name) = (obstacle(seen)?, &seen.target.name);
     let backup = &asked.backup;
     let (made, now) = (
-        backup.origin.as_ref().and_then(|origin| origin.server_version.parse::<Version>().ok()),
+        backup
+            .origin
+            .as_ref()
+            .and_then(|origin| origin.server_version.parse::<Version>().ok()),
         server(seen, into).map(|server| &server.version),
     );
     if let (Some(made), Some(now)) = (made, now)
@@ -142,14 +175,21 @@ fn restoring(asked: &Replacement, seen: &Snapshot) -> Result<Restoring, Refusal>
     }
     if let Some(why) = unfit(seen, into, backup) {
         let summary = format!("the backup cannot be loaded into {name}");
-        return Err(Refusal::new(&rules::NO_TARGET, summary).because([why]).plugin(&format!("status {name}")));
+        return Err(Refusal::new(&rules::NO_TARGET, summary)
+            .because([why])
+            .plugin(&format!("status {name}")));
     }
     Ok(Restoring {
         file: asked.file.clone(),
         dump: backup.dump.clone(),
         source: backup.cluster(),
         of: backup.as_of().to_string(),
-        databases: backup.contents.databases.iter().map(|database| database.name.clone()).collect(),
+        databases: backup
+            .contents
+            .databases
+            .iter()
+            .map(|database| database.name.clone())
+            .collect(),
         save_to: asked.save_to.clone(),
         saved: None,
         writable: writable(seen).collect(),
@@ -192,7 +232,9 @@ fn into(seen: &Snapshot) -> Result<Ordinal, Failure> {
 }
 
 fn writable(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
-    seen.expected().map(|(ordinal, _)| ordinal).filter(|ordinal| server(seen, *ordinal).is_some_and(|server| !server.read_only))
+    seen.expected()
+        .map(|(ordinal, _)| ordinal)
+        .filter(|ordinal| server(seen, *ordinal).is_some_and(|server| !server.read_only))
 }
 
 impl Procedure for Restoring {
@@ -201,7 +243,12 @@ impl Procedure for Restoring {
     }
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        Completion::new(format!("{} has {} as of {} again.", seen.target.name, self.names(), self.of))
+        Completion::new(format!(
+            "{} has {} as of {} again.",
+            seen.target.name,
+            self.names(),
+            self.of
+        ))
     }
 
     fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {
@@ -210,7 +257,11 @@ impl Procedure for Restoring {
 
     /// Nothing while the databases may be incomplete.
     fn called_off(&self, seen: &Snapshot, _begun: &[Begun]) -> Vec<Step> {
-        if self.is_incomplete() { Vec::new() } else { opens(seen, to_open(seen, self)).into_iter().collect() }
+        if self.is_incomplete() {
+            Vec::new()
+        } else {
+            opens(seen, to_open(seen, self)).into_iter().collect()
+        }
     }
 
     fn left_closed(&self, seen: &Snapshot, _begun: &[Begun]) -> Option<String> {
@@ -222,17 +273,26 @@ impl Procedure for Restoring {
     }
 
     fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
-        self.writable.first().copied().map(Inquiry::Statements).into_iter().collect()
+        self.writable
+            .first()
+            .copied()
+            .map(Inquiry::Statements)
+            .into_iter()
+            .collect()
     }
 
     /// Where the former contents are.
     fn remarks(&self, _seen: &Snapshot) -> Vec<String> {
         let saved = self.saved.as_ref().and_then(|saved| saved.dump.as_ref());
-        let before = saved.map(|_| format!("What was replaced is in {}, which `restore` accepts as well.", self.save_to));
-        let later = self
-            .later
-            .iter()
-            .map(|file| format!("A server had restarted during the load: what clients wrote then is in {file}."));
+        let before = saved.map(|_| {
+            format!(
+                "What was replaced is in {}, which `restore` accepts as well.",
+                self.save_to
+            )
+        });
+        let later = self.later.iter().map(|file| {
+            format!("A server had restarted during the load: what clients wrote then is in {file}.")
+        });
         before.into_iter().chain(later).collect()
     }
 
@@ -242,12 +302,22 @@ impl Procedure for Restoring {
 
     fn learns(&mut self, act: &Action, learned: &Learned, aborting: bool) {
         match act {
-            Action::Save { file, .. } if *file == self.save_to => self.saved.clone_from(&learned.saved),
+            Action::Save { file, .. } if *file == self.save_to => {
+                self.saved.clone_from(&learned.saved)
+            }
             Action::Save { file, .. } => {
                 self.written = false;
-                self.later.extend(learned.saved.as_ref().and_then(|saved| saved.dump.as_ref()).map(|_| file.clone()));
+                self.later.extend(
+                    learned
+                        .saved
+                        .as_ref()
+                        .and_then(|saved| saved.dump.as_ref())
+                        .map(|_| file.clone()),
+                );
             }
-            Action::Seal { read_only: true, .. } => self.written |= self.is_incomplete(),
+            Action::Seal {
+                read_only: true, ..
+            } => self.written |= self.is_incomplete(),
             Action::Load { .. } => (self.loaded, self.reverted) = (!aborting, aborting),
             _ => {}
         }
@@ -271,11 +341,38 @@ fn decide(seen: &Snapshot, restoring: &Restoring) -> Result<Decision, Why> {
     if !is_saved {
         let (databases, file) = (restoring.databases.clone(), restoring.save_to.clone());
         let say = format!("save {names}, as they are now, to {file}");
-        steps.push(Step::new("save the databases", say, Action::Save { ordinal: into, databases, file }));
+        steps.push(Step::new(
+            "save the databases",
+            say,
+            Action::Save {
+                ordinal: into,
+                databases,
+                file,
+            },
+        ));
     }
-    let say = format!("replace {names} on {} by the backup of {} from {}", seen.pod_name(into), restoring.source, restoring.of);
-    let (file, dump, databases) = (restoring.file.clone(), Some(restoring.dump.clone()), restoring.databases.clone());
-    steps.push(Step::new("load the backup", say, Action::Load { ordinal: into, file, dump, databases, drops: Vec::new() }));
+    let say = format!(
+        "replace {names} on {} by the backup of {} from {}",
+        seen.pod_name(into),
+        restoring.source,
+        restoring.of
+    );
+    let (file, dump, databases) = (
+        restoring.file.clone(),
+        Some(restoring.dump.clone()),
+        restoring.databases.clone(),
+    );
+    steps.push(Step::new(
+        "load the backup",
+        say,
+        Action::Load {
+            ordinal: into,
+            file,
+            dump,
+            databases,
+            drops: Vec::new(),
+        },
+    ));
     steps.extend(opens(seen, restoring.writable.iter().copied()));
     let notes = [
         "Stop your applications first, if you can: until this is done they cannot write, and find tables missing or incomplete.",
@@ -283,12 +380,20 @@ fn decide(seen: &Snapshot, restoring: &Restoring) -> Result<Decision, Why> {
          meanwhile: that would be lost.",
         "Accounts and privileges are not part of a backup, and stay as they are.",
     ];
-    Ok(Decision::Go(Plan { steps, notes: notes.map(str::to_owned).to_vec(), ..Plan::default() }))
+    Ok(Decision::Go(Plan {
+        steps,
+        notes: notes.map(str::to_owned).to_vec(),
+        ..Plan::default()
+    }))
 }
 
 /// What the databases held before is loaded again, unless they were never touched. mariadb-operator continues last.
 fn back(seen: &Snapshot, memo: &Memo, begun: &[Begun], restoring: &Restoring) -> Decision {
-    let Some(saved) = restoring.saved.as_ref().filter(|_| restoring.loading && !restoring.reverted) else {
+    let Some(saved) = restoring
+        .saved
+        .as_ref()
+        .filter(|_| restoring.loading && !restoring.reverted)
+    else {
         return match reopened(seen, restoring) {
             Decision::Done => reverted(seen, memo, begun, false),
             decision => decision,
@@ -304,63 +409,128 @@ fn back(seen: &Snapshot, memo: &Memo, begun: &[Begun], restoring: &Restoring) ->
     let close = closed(seen, restoring);
     let later = restoring.save_later(into, close.is_some());
     let mut steps: Vec<Step> = close.into_iter().chain(later).collect();
-    let drops = restoring.databases.iter().filter(|name| !saved.databases.contains(name)).cloned().collect();
-    let (file, dump, databases) = (restoring.save_to.clone(), saved.dump.clone(), saved.databases.clone());
-    let say = format!("load {file} on {}: the databases as they were before", seen.pod_name(into));
-    steps.push(Step::new("load what was saved", say, Action::Load { ordinal: into, file, dump, databases, drops }));
+    let drops = restoring
+        .databases
+        .iter()
+        .filter(|name| !saved.databases.contains(name))
+        .cloned()
+        .collect();
+    let (file, dump, databases) = (
+        restoring.save_to.clone(),
+        saved.dump.clone(),
+        saved.databases.clone(),
+    );
+    let say = format!(
+        "load {file} on {}: the databases as they were before",
+        seen.pod_name(into)
+    );
+    steps.push(Step::new(
+        "load what was saved",
+        say,
+        Action::Load {
+            ordinal: into,
+            file,
+            dump,
+            databases,
+            drops,
+        },
+    ));
     steps.extend(opens(seen, restoring.writable.iter().copied()));
-    Decision::Go(Plan { steps, ..Plan::default() })
+    Decision::Go(Plan {
+        steps,
+        ..Plan::default()
+    })
 }
 
 fn left_closed(seen: &Snapshot, restoring: &Restoring) -> Option<String> {
     if restoring.is_incomplete() {
         let open: Vec<Ordinal> = writable(seen).collect();
-        let clients =
-            pods(seen, &open).map_or_else(|| "clients cannot write".to_owned(), |open| format!("{open} accepts writes"));
+        let clients = pods(seen, &open).map_or_else(
+            || "clients cannot write".to_owned(),
+            |open| format!("{open} accepts writes"),
+        );
         return Some(format!(
             "the databases may be incomplete, and {clients}: `operation resume` completes the restore, and `operation abort` loads {} again",
             restoring.save_to
         ));
     }
-    let closed: Vec<String> = to_open(seen, restoring).map(|ordinal| seen.pod_name(ordinal)).collect();
-    (!closed.is_empty())
-        .then(|| format!("{} was not seen to be writable again: `operation abort` makes it so", closed.join(", ")))
+    let closed: Vec<String> = to_open(seen, restoring)
+        .map(|ordinal| seen.pod_name(ordinal))
+        .collect();
+    (!closed.is_empty()).then(|| {
+        format!(
+            "{} was not seen to be writable again: `operation abort` makes it so",
+            closed.join(", ")
+        )
+    })
 }
 
 /// Opens those that respond. One that restarts is writable then, but one that hangs may still be read-only.
 fn reopened(seen: &Snapshot, restoring: &Restoring) -> Decision {
     match opens(seen, to_open(seen, restoring)) {
         None => unresponsive(seen, restoring).unwrap_or(Decision::Done),
-        Some(step) => Decision::Go(Plan { steps: vec![step], ..Plan::default() }),
+        Some(step) => Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }),
     }
 }
 
 /// The wait if it is unknown whether one of the servers accepts writes.
 fn unresponsive(seen: &Snapshot, restoring: &Restoring) -> Option<Decision> {
-    let ordinal = restoring.writable.iter().find(|ordinal| server(seen, **ordinal).is_none())?;
-    Some(wait(format!("{} does not respond", seen.pod_name(*ordinal)), AGREE))
+    let ordinal = restoring
+        .writable
+        .iter()
+        .find(|ordinal| server(seen, **ordinal).is_none())?;
+    Some(wait(
+        format!("{} does not respond", seen.pod_name(*ordinal)),
+        AGREE,
+    ))
 }
 
 /// Those that accepted writes before, and do not now.
 fn to_open(seen: &Snapshot, restoring: &Restoring) -> impl Iterator<Item = Ordinal> {
-    restoring.writable.iter().copied().filter(|ordinal| server(seen, *ordinal).is_some_and(|server| server.read_only))
+    restoring
+        .writable
+        .iter()
+        .copied()
+        .filter(|ordinal| server(seen, *ordinal).is_some_and(|server| server.read_only))
 }
 
 fn closed(seen: &Snapshot, restoring: &Restoring) -> Option<Step> {
-    let ordinals: Vec<Ordinal> = writable(seen).filter(|ordinal| restoring.writable.contains(ordinal)).collect();
+    let ordinals: Vec<Ordinal> = writable(seen)
+        .filter(|ordinal| restoring.writable.contains(ordinal))
+        .collect();
     let pods = pods(seen, &ordinals)?;
     let say = format!("make {pods} read-only, so that no write is lost");
-    Some(Step::new("close for writes", say, Action::Seal { ordinals, read_only: true }))
+    Some(Step::new(
+        "close for writes",
+        say,
+        Action::Seal {
+            ordinals,
+            read_only: true,
+        },
+    ))
 }
 
 fn opens(seen: &Snapshot, ordinals: impl Iterator<Item = Ordinal>) -> Option<Step> {
     let ordinals: Vec<Ordinal> = ordinals.collect();
     let say = format!("make {} writable again", pods(seen, &ordinals)?);
-    Some(Step::new("open for writes", say, Action::Seal { ordinals, read_only: false }))
+    Some(Step::new(
+        "open for writes",
+        say,
+        Action::Seal {
+            ordinals,
+            read_only: false,
+        },
+    ))
 }
 
 fn pods(seen: &Snapshot, ordinals: &[Ordinal]) -> Option<String> {
-    let pods: Vec<String> = ordinals.iter().map(|ordinal| seen.pod_name(*ordinal)).collect();
+    let pods: Vec<String> = ordinals
+        .iter()
+        .map(|ordinal| seen.pod_name(*ordinal))
+        .collect();
     (!pods.is_empty()).then(|| pods.join(", "))
 }
 
@@ -375,15 +545,27 @@ mod tests {
     use crate::model::testing::{backup, healthy_galera, healthy_replication, server_of, silence};
 
     fn asked(version: &str) -> Intent {
-        let mut backup = Backup { method: Method::Logical, ..backup() };
+        let mut backup = Backup {
+            method: Method::Logical,
+            ..backup()
+        };
         version.clone_into(&mut backup.origin.as_mut().unwrap().server_version);
-        backup.contents.databases = vec![Database { name: "shop".to_owned(), tables: 3, data_bytes: Some(1 << 20) }];
-        let replacement = Replacement { file: "/b.sql.gz".to_owned(), backup, save_to: "/before.sql.gz".to_owned() };
+        backup.contents.databases = vec![Database {
+            name: "shop".to_owned(),
+            tables: 3,
+            data_bytes: Some(1 << 20),
+        }];
+        let replacement = Replacement {
+            file: "/b.sql.gz".to_owned(),
+            backup,
+            save_to: "/before.sql.gz".to_owned(),
+        };
         Intent::Restore(Box::new(replacement))
     }
 
     fn begun(seen: &Snapshot, version: &str) -> Result<New, String> {
-        let told = |refusal: Refusal| format!("{} {}", refusal.rule.code, refusal.because.join("; "));
+        let told =
+            |refusal: Refusal| format!("{} {}", refusal.rule.code, refusal.because.join("; "));
         testing::begun(&asked(version), seen).map_err(|why| why.map_or_else(|why| why, told))
     }
 
@@ -394,18 +576,38 @@ mod tests {
         }
     }
 
-    const ALL: [&str; 4] = ["close for writes", "save the databases", "load the backup", "open for writes"];
+    const ALL: [&str; 4] = [
+        "close for writes",
+        "save the databases",
+        "load the backup",
+        "open for writes",
+    ];
 
     #[test]
     fn nothing_is_written_between_the_saved_copy_and_the_backup() {
-        for (mut seen, writable) in [(healthy_replication(), vec![0]), (healthy_galera(), vec![0, 1, 2])] {
+        for (mut seen, writable) in [
+            (healthy_replication(), vec![0]),
+            (healthy_galera(), vec![0, 1, 2]),
+        ] {
             let mut memo = begun(&seen, "10.11.6").unwrap();
             let restoring = memo.restoring().clone();
-            assert_eq!(restoring.writable.iter().map(|ordinal| ordinal.0).collect::<Vec<_>>(), writable);
+            assert_eq!(
+                restoring
+                    .writable
+                    .iter()
+                    .map(|ordinal| ordinal.0)
+                    .collect::<Vec<_>>(),
+                writable
+            );
             assert_eq!(steps(&memo.next(&seen).unwrap()), ALL);
-            writable.iter().for_each(|ordinal| server_of(&mut seen, *ordinal).read_only = true);
+            writable
+                .iter()
+                .for_each(|ordinal| server_of(&mut seen, *ordinal).read_only = true);
             assert_eq!(steps(&memo.next(&seen).unwrap()), ALL[1..]);
-            memo.restoring().saved = Some(Saved { dump: None, databases: Vec::new() });
+            memo.restoring().saved = Some(Saved {
+                dump: None,
+                databases: Vec::new(),
+            });
             assert_eq!(steps(&memo.next(&seen).unwrap()), ALL[2..]);
             // A server has restarted, and clients have written.
             server_of(&mut seen, 0).read_only = false;
@@ -414,12 +616,35 @@ mod tests {
             memo.restoring().loading = true;
             let later = [ALL[0], "save later writes", ALL[2], ALL[3]];
             assert_eq!(steps(&memo.next(&seen).unwrap()), later);
-            writable.iter().for_each(|ordinal| server_of(&mut seen, *ordinal).read_only = true);
-            memo.restoring().learns(&Action::Seal { ordinals: Vec::new(), read_only: true }, &Learned::default(), false);
+            writable
+                .iter()
+                .for_each(|ordinal| server_of(&mut seen, *ordinal).read_only = true);
+            memo.restoring().learns(
+                &Action::Seal {
+                    ordinals: Vec::new(),
+                    read_only: true,
+                },
+                &Learned::default(),
+                false,
+            );
             assert_eq!(steps(&memo.next(&seen).unwrap()), later[1..]);
-            let saved = Learned { saved: Some(Saved { dump: None, databases: Vec::new() }), ..Learned::default() };
+            let saved = Learned {
+                saved: Some(Saved {
+                    dump: None,
+                    databases: Vec::new(),
+                }),
+                ..Learned::default()
+            };
             let file = format!("{}.2", memo.restoring().save_to);
-            memo.restoring().learns(&Action::Save { ordinal: Ordinal(0), databases: Vec::new(), file }, &saved, false);
+            memo.restoring().learns(
+                &Action::Save {
+                    ordinal: Ordinal(0),
+                    databases: Vec::new(),
+                    file,
+                },
+                &saved,
+                false,
+            );
             assert_eq!(steps(&memo.next(&seen).unwrap()), later[2..]);
             memo.restoring().loaded = true;
             server_of(&mut seen, 0).read_only = true;
@@ -429,19 +654,42 @@ mod tests {
 
     #[test]
     fn what_cannot_be_loaded_is_refused() {
-        assert!(begun(&healthy_replication(), "12.3.1").unwrap_err().starts_with("MDB803"));
+        assert!(
+            begun(&healthy_replication(), "12.3.1")
+                .unwrap_err()
+                .starts_with("MDB803")
+        );
         let mut seen = healthy_galera();
         silence(&mut seen, 2);
-        assert!(begun(&seen, "10.11.6").unwrap_err().contains("db-2 cannot be made read-only"));
+        assert!(
+            begun(&seen, "10.11.6")
+                .unwrap_err()
+                .contains("db-2 cannot be made read-only")
+        );
         let mut folds = healthy_replication();
         server_of(&mut folds, 0).folds_names = true;
-        assert!(begun(&folds, "10.11.6").unwrap_err().contains("lower_case_table_names"));
+        assert!(
+            begun(&folds, "10.11.6")
+                .unwrap_err()
+                .contains("lower_case_table_names")
+        );
         let mut small = healthy_replication();
         let member = small.members.get_mut(&Ordinal(2)).unwrap();
-        let Fact::Known(disk) = &mut member.files else { panic!("files") };
-        disk.space = Space { total: 1 << 19, used: 1 << 18, available: 1 << 18 };
+        let Fact::Known(disk) = &mut member.files else {
+            panic!("files")
+        };
+        disk.space = Space {
+            total: 1 << 19,
+            used: 1 << 18,
+            available: 1 << 18,
+        };
         let why = begun(&small, "10.11.6").unwrap_err();
-        assert!(why.contains("the volume of db-2 has 512 KiB, and the databases need more than 1.0 MiB"), "{why}");
+        assert!(
+            why.contains(
+                "the volume of db-2 has 512 KiB, and the databases need more than 1.0 MiB"
+            ),
+            "{why}"
+        );
     }
 
     /// A server that restarts under the load must not keep the others closed.
@@ -455,6 +703,12 @@ mod tests {
         }
         silence(&mut seen, 2);
         assert_eq!(steps(&memo.next(&seen).unwrap()), ALL[3..]);
-        assert_eq!(left_closed(&seen, memo.restoring()).unwrap().matches("db-").count(), 2);
+        assert_eq!(
+            left_closed(&seen, memo.restoring())
+                .unwrap()
+                .matches("db-")
+                .count(),
+            2
+        );
     }
 }

@@ -24,7 +24,9 @@ impl Operation {
         self.stop_asked = false;
         // The user has corrected what stopped the operation.
         (self.memo.stray, self.memo.begun_again) = (None, false);
-        self.memo.trial.take_if(|trial| *trial != TrialResult::Reached);
+        self.memo
+            .trial
+            .take_if(|trial| *trial != TrialResult::Reached);
         self.notice(seen);
         acknowledge(&mut self.memo);
         if !self.aborting {
@@ -33,14 +35,22 @@ impl Operation {
         }
         Ok(match self.next(seen)? {
             Decision::Refuse(refusal) => Err(match self.left_closed(seen) {
-                Some(closed) => refusal.because([closed]).plugin(&format!("operation abort {}", seen.target.name)),
+                Some(closed) => refusal
+                    .because([closed])
+                    .plugin(&format!("operation abort {}", seen.target.name)),
                 None => refusal,
             }),
             Decision::Go(plan) => Ok(plan),
             Decision::Done => Ok(Plan::default()),
             Decision::Wait { .. } => {
                 let mut plan = self.plan.clone();
-                plan.steps.retain(|step| !self.aborting && !self.begun.iter().any(|begun| begun.id == step.id && begun.done));
+                plan.steps.retain(|step| {
+                    !self.aborting
+                        && !self
+                            .begun
+                            .iter()
+                            .any(|begun| begun.id == step.id && begun.done)
+                });
                 Ok(plan)
             }
         })
@@ -51,14 +61,22 @@ impl Operation {
     fn read_again(&mut self, seen: &Snapshot) {
         let adopted = self.task.adopts(seen, &self.begun);
         let (memo, set) = (&mut self.memo, &seen.objects.stateful_set);
-        let changed = memo.recovery.generation.is_some_and(|generation| generation != set.generation);
-        if memo.recovery.elects() && !memo.bootstrapped && (changed || !memo.ranges.contains(&Range::of(set))) {
+        let changed = memo
+            .recovery
+            .generation
+            .is_some_and(|generation| generation != set.generation);
+        if memo.recovery.elects()
+            && !memo.bootstrapped
+            && (changed || !memo.ranges.contains(&Range::of(set)))
+        {
             self.elect_again(seen.taken);
         } else if self.goal == Goal::Scale && (changed || adopted) {
             memo.recovery = Recovery::default();
         } else if memo.bootstrap_node.is_none() {
             memo.recovery.unread.clear();
-            memo.recovery.positions.retain(|_, found| found.position.known().is_ok());
+            memo.recovery
+                .positions
+                .retain(|_, found| found.position.known().is_ok());
         }
     }
 
@@ -85,11 +103,23 @@ impl Operation {
 #[must_use]
 pub fn unfinished(target: &Target, operation: &Operation) -> Refusal {
     let name = &target.name;
-    let who = operation.holder.as_ref().map_or_else(|| "not running now".to_owned(), |holder| format!("by {}", holder.who));
-    let summary = format!("a {} of {name}, begun {:.0}, is unfinished ({who})", operation.goal.verb(), operation.started);
-    let refusal = Refusal::new(&rules::UNFINISHED, summary).plugin(&format!("operation show {name}"));
+    let who = operation.holder.as_ref().map_or_else(
+        || "not running now".to_owned(),
+        |holder| format!("by {}", holder.who),
+    );
+    let summary = format!(
+        "a {} of {name}, begun {:.0}, is unfinished ({who})",
+        operation.goal.verb(),
+        operation.started
+    );
+    let refusal =
+        Refusal::new(&rules::UNFINISHED, summary).plugin(&format!("operation show {name}"));
     let refusal = refusal.plugin(&format!("operation resume {name}"));
-    let refusal = if operation.can_abort() { refusal.plugin(&format!("operation abort {name}")) } else { refusal };
+    let refusal = if operation.can_abort() {
+        refusal.plugin(&format!("operation abort {name}"))
+    } else {
+        refusal
+    };
     refusal.plugin(&format!("operation abort {name} --give-up"))
 }
 
@@ -98,7 +128,10 @@ pub fn unfinished(target: &Target, operation: &Operation) -> Refusal {
 pub fn held_by(target: &Target, holder: Option<&Holder>) -> Refusal {
     let name = &target.name;
     let who = holder.map_or("another client", |holder| holder.who.as_str());
-    Refusal::new(&rules::HELD, format!("the operation on {name} is being carried out by {who}"))
-        .plugin(&format!("operation show {name}"))
-        .plugin(&format!("operation stop {name}"))
+    Refusal::new(
+        &rules::HELD,
+        format!("the operation on {name} is being carried out by {who}"),
+    )
+    .plugin(&format!("operation show {name}"))
+    .plugin(&format!("operation stop {name}"))
 }

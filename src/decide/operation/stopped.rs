@@ -64,7 +64,13 @@ impl Closed {
     pub fn new(grastate: &Grastate, unclean: bool, datadir: &str) -> Self {
         let safe_to_bootstrap = grastate.safe_to_bootstrap == Some(true);
         let datadir = Some(datadir.to_owned());
-        Self { state_uuid: grastate.uuid, seqno: grastate.seqno, safe_to_bootstrap, unclean, datadir }
+        Self {
+            state_uuid: grastate.uuid,
+            seqno: grastate.seqno,
+            safe_to_bootstrap,
+            unclean,
+            datadir,
+        }
     }
 
     /// Whether its server shut down gracefully.
@@ -76,9 +82,19 @@ impl Closed {
     /// For the user.
     #[must_use]
     pub fn told(&self) -> String {
-        let seqno = self.seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
-        let unclean = if self.unclean { ", gvwstate.dat present" } else { "" };
-        format!("{}:{seqno}, safe_to_bootstrap {}{unclean}", self.state_uuid, u8::from(self.safe_to_bootstrap))
+        let seqno = self
+            .seqno
+            .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+        let unclean = if self.unclean {
+            ", gvwstate.dat present"
+        } else {
+            ""
+        };
+        format!(
+            "{}:{seqno}, safe_to_bootstrap {}{unclean}",
+            self.state_uuid,
+            u8::from(self.safe_to_bootstrap)
+        )
     }
 }
 
@@ -87,12 +103,18 @@ mod as_text {
     use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer, de::Error as _};
 
     #[expect(clippy::ref_option, reason = "the form serde asks for")]
-    pub(super) fn serialize<S: Serializer>(value: &Option<u64>, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(super) fn serialize<S: Serializer>(
+        value: &Option<u64>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         value.map(|value| value.to_string()).serialize(serializer)
     }
 
-    pub(super) fn deserialize<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(
+        deserializer: D,
+    ) -> Result<Option<u64>, D::Error> {
         let text: Option<String> = Option::deserialize(deserializer)?;
-        text.map(|text| text.parse().map_err(D::Error::custom)).transpose()
+        text.map(|text| text.parse().map_err(D::Error::custom))
+            .transpose()
     }
 }

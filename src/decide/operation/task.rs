@@ -67,7 +67,9 @@ const KINDS: [&str; 11] = [
 /// An operation as the journal keeps it: the task is a field of the memo, where every release looks for it.
 #[must_use]
 pub fn stored(mut operation: Value) -> Value {
-    let task = operation.as_object_mut().and_then(|operation| operation.remove("task"));
+    let task = operation
+        .as_object_mut()
+        .and_then(|operation| operation.remove("task"));
     if let Some(Value::Object(task)) = task
         && let Some(memo) = operation["memo"].as_object_mut()
     {
@@ -79,8 +81,15 @@ pub fn stored(mut operation: Value) -> Value {
 /// The inverse of [`stored`].
 #[must_use]
 pub fn restored(mut operation: Value) -> Value {
-    let Some(memo) = operation.get_mut("memo") else { return operation };
-    let found = KINDS.iter().find_map(|kind| Some((kind, memo.get_mut(kind).filter(|own| !own.is_null())?.take())));
+    let Some(memo) = operation.get_mut("memo") else {
+        return operation;
+    };
+    let found = KINDS.iter().find_map(|kind| {
+        Some((
+            kind,
+            memo.get_mut(kind).filter(|own| !own.is_null())?.take(),
+        ))
+    });
     operation["task"] = match (found, operation["goal"].as_str().unwrap_or_default()) {
         (Some((kind, own)), _) => json!({*kind: own}),
         // A task without data is named by its goal.
@@ -145,9 +154,16 @@ mod tests {
     /// A kind that is missing there would be lost when a journal is read.
     #[test]
     fn every_task_is_found_in_a_journal() {
-        let message = serde_json::from_value::<Task>(json!("?")).unwrap_err().to_string();
+        let message = serde_json::from_value::<Task>(json!("?"))
+            .unwrap_err()
+            .to_string();
         let has_data = |name: &&str| serde_json::from_value::<Task>(json!({*name: null})).is_err();
-        let variants: Vec<&str> = message.split('`').skip(3).step_by(2).filter(has_data).collect();
+        let variants: Vec<&str> = message
+            .split('`')
+            .skip(3)
+            .step_by(2)
+            .filter(has_data)
+            .collect();
         assert_eq!(variants, KINDS, "{message}");
     }
 }

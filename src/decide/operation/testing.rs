@@ -104,13 +104,23 @@ pub fn plainly(goal: Goal) -> Intent {
         Goal::Start => Intent::Start,
         Goal::Recover => Intent::Recover(choice::RecoveryRequest::default()),
         Goal::Bootstrap => Intent::Recover(choice::RecoveryRequest {
-            choice: Some(Choice { ordinal, accepted: None }),
+            choice: Some(Choice {
+                ordinal,
+                accepted: None,
+            }),
             ..choice::RecoveryRequest::default()
         }),
-        Goal::Rebuild => Intent::Rebuild(rebuild::RebuildRequest { ordinal, new_volume: false, accepted: None }),
-        Goal::Scale => {
-            Intent::Scale(scale::ScaleRequest { replicas: 2, current: None, volumes: scale::Volumes::Refuse, accepted: None })
-        }
+        Goal::Rebuild => Intent::Rebuild(rebuild::RebuildRequest {
+            ordinal,
+            new_volume: false,
+            accepted: None,
+        }),
+        Goal::Scale => Intent::Scale(scale::ScaleRequest {
+            replicas: 2,
+            current: None,
+            volumes: scale::Volumes::Refuse,
+            accepted: None,
+        }),
         Goal::Suspend => Intent::Suspend,
         Goal::Unsuspend => Intent::Unsuspend,
         Goal::Upgrade => Intent::Upgrade(upgrade::UpgradeRequest::default()),
@@ -124,7 +134,11 @@ pub fn plainly(goal: Goal) -> Intent {
 /// What begins; or the refusal, or the reason for which nothing does.
 pub fn begun(intent: &Intent, seen: &Snapshot) -> Result<New, Result<Refusal, String>> {
     match intent.begin(seen, &UNMANAGED, None) {
-        Ok(Beginning::Begin(memo, task)) => Ok(New { goal: intent.goal(), memo: *memo, task }),
+        Ok(Beginning::Begin(memo, task)) => Ok(New {
+            goal: intent.goal(),
+            memo: *memo,
+            task,
+        }),
         Ok(Beginning::Refuse(refusal)) => Err(Ok(refusal)),
         Ok(Beginning::Nothing(why) | Beginning::Wait { why, .. }) => Err(Err(why)),
         Err(why) => Err(Err(why.to_string())),

@@ -38,26 +38,51 @@ pub fn reverted(seen: &Snapshot, memo: &Memo, begun: &[Begun], stops: bool) -> D
     steps.extend(back.into_iter().map(|(from, to)| step(seen, from, to)));
     steps.extend(retained(seen, begun));
     steps.extend(steering::reverted(seen, memo, begun));
-    if steps.is_empty() { Decision::Done } else { Decision::Go(Plan { steps, ..Plan::default() }) }
+    if steps.is_empty() {
+        Decision::Done
+    } else {
+        Decision::Go(Plan {
+            steps,
+            ..Plan::default()
+        })
+    }
 }
 
 /// Restores `whenScaled` if this operation has changed it.
 pub fn retained(seen: &Snapshot, begun: &[Begun]) -> Option<Step> {
-    let changed = begun.iter().any(|step| step.act == Action::WhenScaled { delete: false });
-    (changed && !seen.objects.stateful_set.deletes_claims_when_scaled).then(Step::restore_when_scaled)
+    let changed = begun
+        .iter()
+        .any(|step| step.act == Action::WhenScaled { delete: false });
+    (changed && !seen.objects.stateful_set.deletes_claims_when_scaled)
+        .then(Step::restore_when_scaled)
 }
 
 /// The steps that restore changed state files, before a server may start on them.
 fn files_back(seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Vec<Step> {
-    let written = begun.iter().filter(|step| !step.back).filter_map(|step| match &step.undo {
-        Some(Action::Write { ordinal, datadir, change }) => Some((*ordinal, datadir, change)),
-        _ => None,
-    });
+    let written = begun
+        .iter()
+        .filter(|step| !step.back)
+        .filter_map(|step| match &step.undo {
+            Some(Action::Write {
+                ordinal,
+                datadir,
+                change,
+            }) => Some((*ordinal, datadir, change)),
+            _ => None,
+        });
     let open = written.filter(|(ordinal, ..)| !memo.recovery.restored.contains(ordinal));
     open.map(|(ordinal, datadir, change)| {
         let pod = seen.pod_name(ordinal);
-        let act = Action::Write { ordinal, datadir: datadir.clone(), change: change.clone() };
-        Step::new(format!("put back grastate.dat of {pod}"), format!("restore grastate.dat of {pod}"), act)
+        let act = Action::Write {
+            ordinal,
+            datadir: datadir.clone(),
+            change: change.clone(),
+        };
+        Step::new(
+            format!("put back grastate.dat of {pod}"),
+            format!("restore grastate.dat of {pod}"),
+            act,
+        )
     })
     .collect()
 }
@@ -66,7 +91,11 @@ fn files_back(seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Vec<Step> {
 /// operation wrote or found.
 pub fn reverting_ranges(memo: &Memo, begun: &[Begun], now: Range) -> Option<Vec<(Range, Range)>> {
     let mut changes: Vec<(Range, Range)> = Vec::new();
-    for change in begun.iter().filter(|step| !step.back).filter_map(|step| step.act.range()) {
+    for change in begun
+        .iter()
+        .filter(|step| !step.back)
+        .filter_map(|step| step.act.range())
+    {
         if !changes.contains(&change) {
             changes.push(change);
         }
@@ -79,43 +108,76 @@ pub fn reverting_ranges(memo: &Memo, begun: &[Begun], now: Range) -> Option<Vec<
         return Some(Vec::new());
     }
     let last = changes.iter().rposition(|(_, to)| *to == now)?;
-    Some(changes[..=last].iter().rev().map(|(from, to)| (*to, *from)).collect())
+    Some(
+        changes[..=last]
+            .iter()
+            .rev()
+            .map(|(from, to)| (*to, *from))
+            .collect(),
+    )
 }
 
 /// A range, as a step names it.
 pub fn told(range: Range) -> String {
-    format!("replicas {}, ordinals.start {}", range.replicas, range.start)
+    format!(
+        "replicas {}, ordinals.start {}",
+        range.replicas, range.start
+    )
 }
 
 fn step(seen: &Snapshot, from: Range, to: Range) -> Step {
     let say = if to.replicas == from.replicas + 1 {
-        format!("start {} again, and wait until it is Synced", seen.pod_name(Ordinal(to.start + to.replicas - 1)))
+        format!(
+            "start {} again, and wait until it is Synced",
+            seen.pod_name(Ordinal(to.start + to.replicas - 1))
+        )
     } else {
         format!("set the StatefulSet back to {}", told(to))
     };
-    Step::new(format!("back to {}", told(to)), say, Action::Range { from, to })
+    Step::new(
+        format!("back to {}", told(to)),
+        say,
+        Action::Range { from, to },
+    )
 }
 
 /// After a timeout: the step that sets the StatefulSet back to what is true of its pods, or else to `or`. `None`: it is so already, or
 /// another client has changed it.
 pub fn set_back(seen: &Snapshot, memo: &Memo, begun: &[Begun], or: Option<Range>) -> Option<Step> {
-    let (from, to) = (Range::of(&seen.objects.stateful_set), true_range(seen).or(or)?);
+    let (from, to) = (
+        Range::of(&seen.objects.stateful_set),
+        true_range(seen).or(or)?,
+    );
     // A pod that is missing for other reasons than a change of this operation must return.
     let changed = begun.iter().any(|step| step.act.range().is_some());
     if !changed || !memo.ranges.contains(&from) {
         return None;
     }
     let say = "set replicas back to the number of pods that exist";
-    Some(Step::new(format!("settle at {} replicas", to.replicas), say, Action::Range { from, to }).reverting())
+    Some(
+        Step::new(
+            format!("settle at {} replicas", to.replicas),
+            say,
+            Action::Range { from, to },
+        )
+        .reverting(),
+    )
 }
 
 /// The range that matches the pods now. `None`: the StatefulSet has it already.
 pub fn true_range(seen: &Snapshot) -> Option<Range> {
     let now = Range::of(&seen.objects.stateful_set);
-    let stays =
-        |ordinal: &Ordinal, pod: &Pod| ordinal.0 >= now.start && pod.name == seen.pod_name(*ordinal) && pod.deletion.is_none();
-    let staying = seen.members.iter().filter(|(ordinal, member)| member.pod.as_ref().is_some_and(|pod| stays(ordinal, pod)));
-    let replicas = staying.map(|(ordinal, _)| ordinal.0 - now.start + 1).max().unwrap_or(0);
+    let stays = |ordinal: &Ordinal, pod: &Pod| {
+        ordinal.0 >= now.start && pod.name == seen.pod_name(*ordinal) && pod.deletion.is_none()
+    };
+    let staying = seen
+        .members
+        .iter()
+        .filter(|(ordinal, member)| member.pod.as_ref().is_some_and(|pod| stays(ordinal, pod)));
+    let replicas = staying
+        .map(|(ordinal, _)| ordinal.0 - now.start + 1)
+        .max()
+        .unwrap_or(0);
     let is = now.with(replicas);
     (is != now).then_some(is)
 }

@@ -10,7 +10,10 @@ use super::plan::Refusal;
 
 /// Whether a server is writable after a start. mariadb-operator makes its replicas read-only itself.
 pub fn starts_writable(seen: &Snapshot, ordinal: Ordinal) -> bool {
-    let files = seen.members.get(&ordinal).and_then(|member| member.files.known().ok());
+    let files = seen
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.files.known().ok());
     !manager::sets_roles(seen) && files.is_some_and(|disk| disk.starts_read_only == Some(false))
 }
 
@@ -21,15 +24,28 @@ pub fn refused(seen: &Snapshot, formation: Formation, due: &[Ordinal]) -> Option
             && server(seen, **ordinal).is_some_and(|server| server.read_only)
             && starts_writable(seen, **ordinal)
     };
-    let pods: Vec<String> = due.iter().filter(changes).map(|ordinal| seen.pod_name(*ordinal)).collect();
+    let pods: Vec<String> = due
+        .iter()
+        .filter(changes)
+        .map(|ordinal| seen.pod_name(*ordinal))
+        .collect();
     let (first, others) = pods.split_first()?;
     let summary = if others.is_empty() {
         format!("{first} is a read-only replica and would accept writes after its restart")
     } else {
-        format!("{} are read-only replicas and would accept writes after their restart", pods.join(", "))
+        format!(
+            "{} are read-only replicas and would accept writes after their restart",
+            pods.join(", ")
+        )
     };
-    let because = pods.iter().map(|pod| format!("read_only at the next start of {pod}, by its configuration: OFF"));
-    Some(Refusal::new(&rules::OPENS_ITSELF, summary).because(because).plugin("explain MDB742"))
+    let because = pods
+        .iter()
+        .map(|pod| format!("read_only at the next start of {pod}, by its configuration: OFF"));
+    Some(
+        Refusal::new(&rules::OPENS_ITSELF, summary)
+            .because(because)
+            .plugin("explain MDB742"),
+    )
 }
 
 /// The warning before a restart of replicas that are writable, and will be again.
@@ -39,8 +55,17 @@ pub fn note(seen: &Snapshot, formation: Formation) -> Option<String> {
             && !manager::sets_roles(seen)
             && server(seen, *ordinal).is_some_and(|server| !server.read_only)
     };
-    let pods: Vec<String> = seen.objects.stateful_set.wanted().filter(writable).map(|ordinal| seen.pod_name(ordinal)).collect();
-    let primary = formation.primary().map_or_else(|| "the primary".to_owned(), |primary| seen.pod_name(primary));
+    let pods: Vec<String> = seen
+        .objects
+        .stateful_set
+        .wanted()
+        .filter(writable)
+        .map(|ordinal| seen.pod_name(ordinal))
+        .collect();
+    let primary = formation.primary().map_or_else(
+        || "the primary".to_owned(),
+        |primary| seen.pod_name(primary),
+    );
     (!pods.is_empty()).then(|| {
         format!(
             "read_only is OFF on {}, as configured, and stays so. Clients must write to {primary} only: no other server gets what is \
@@ -57,7 +82,10 @@ mod tests {
     use super::*;
     use crate::model::testing::{files_of, healthy_replication, server_of};
 
-    const FORMATION: Formation = Formation::Replication { primary: Ordinal(0), writable: true };
+    const FORMATION: Formation = Formation::Replication {
+        primary: Ordinal(0),
+        writable: true,
+    };
 
     /// db-0 is the primary; `read_only` of its two replicas now, and after a restart.
     fn replicas(read_only: bool, starts_read_only: bool) -> Snapshot {
@@ -73,10 +101,21 @@ mod tests {
     fn a_replica_that_is_read_only_has_to_be_so_after_its_restart() {
         let all = [0, 1, 2].map(Ordinal);
         let refusal = refused(&replicas(true, false), FORMATION, &all).unwrap();
-        assert_eq!(refusal.summary, "db-1, db-2 are read-only replicas and would accept writes after their restart");
-        assert_eq!(refused(&replicas(true, false), FORMATION, &all[..1]), None, "the primary alone");
+        assert_eq!(
+            refusal.summary,
+            "db-1, db-2 are read-only replicas and would accept writes after their restart"
+        );
+        assert_eq!(
+            refused(&replicas(true, false), FORMATION, &all[..1]),
+            None,
+            "the primary alone"
+        );
         for (now, then) in [(true, true), (false, false), (false, true)] {
-            assert_eq!(refused(&replicas(now, then), FORMATION, &all), None, "{now} {then}");
+            assert_eq!(
+                refused(&replicas(now, then), FORMATION, &all),
+                None,
+                "{now} {then}"
+            );
         }
     }
 
@@ -85,9 +124,16 @@ mod tests {
         let whole = |seen: &Snapshot| FORMATION.whole(seen, &BTreeSet::new());
         let seen = replicas(false, false);
         assert_eq!(whole(&seen), Ok(()));
-        assert!(note(&seen, FORMATION).unwrap().contains("Clients must write to db-0 only"));
+        assert!(
+            note(&seen, FORMATION)
+                .unwrap()
+                .contains("Clients must write to db-0 only")
+        );
         let made_writable = replicas(false, true);
-        assert_eq!(whole(&made_writable), Err("db-1 accepts writes, although db-0 is the primary".to_owned()));
+        assert_eq!(
+            whole(&made_writable),
+            Err("db-1 accepts writes, although db-0 is the primary".to_owned())
+        );
         assert_eq!(note(&replicas(true, true), FORMATION), None);
     }
 }

@@ -22,7 +22,11 @@ use super::stopped::Stopped;
 ///
 /// # Errors
 /// The PVCs are not known.
-pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Option<Beginning<()>>, Why> {
+pub(super) fn begin(
+    asked: &RecoveryRequest,
+    seen: &Snapshot,
+    stopped: Option<&Stopped>,
+) -> Result<Option<Beginning<()>>, Why> {
     let now = Range::of(&seen.objects.stateful_set);
     let operated = manager::declared_members(seen);
     let Some(members) = asked.members else {
@@ -30,13 +34,20 @@ pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&S
         return Ok(is_unsaid.then(|| Beginning::Refuse(unsaid(asked, seen, stopped))));
     };
     let says = match operated {
-        Some(members) => Some(format!("spec.replicas of MariaDB {} is {members}", seen.target.name)),
+        Some(members) => Some(format!(
+            "spec.replicas of MariaDB {} is {members}",
+            seen.target.name
+        )),
         None if now.replicas > 0 => Some(format!("spec.replicas is {}", now.replicas)),
         None => None,
     };
     if let Some(says) = says {
-        let summary = format!("--replicas is only for a StatefulSet that is scaled to 0, but {says}");
-        let without = RecoveryRequest { members: None, ..asked.clone() };
+        let summary =
+            format!("--replicas is only for a StatefulSet that is scaled to 0, but {says}");
+        let without = RecoveryRequest {
+            members: None,
+            ..asked.clone()
+        };
         return Ok(Some(Beginning::Refuse(
             Refusal::new(&rules::OTHER_NUMBER, summary).plugin(&without.typed(&seen.target.name)),
         )));
@@ -50,18 +61,37 @@ pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&S
     }
     let beyond = beyond(seen, range)?;
     if !beyond.is_empty() {
-        let summary = format!("there are PVCs of more than {members} members, and the data of the others would be ignored");
+        let summary = format!(
+            "there are PVCs of more than {members} members, and the data of the others would be ignored"
+        );
         let refusal = Refusal::new(&rules::OTHER_NUMBER, summary).because(beyond);
-        let all = RecoveryRequest { members: Some(claimed(seen)), ..asked.clone() };
-        return Ok(Some(Beginning::Refuse(refusal.plugin(&all.typed(&seen.target.name)))));
+        let all = RecoveryRequest {
+            members: Some(claimed(seen)),
+            ..asked.clone()
+        };
+        return Ok(Some(Beginning::Refuse(
+            refusal.plugin(&all.typed(&seen.target.name)),
+        )));
     }
-    let recovery =
-        Recovery { choice: asked.choice.clone(), members: Some(members), began: Some(seen.taken), ..Recovery::default() };
+    let recovery = Recovery {
+        choice: asked.choice.clone(),
+        members: Some(members),
+        began: Some(seen.taken),
+        ..Recovery::default()
+    };
     Ok(Some(Beginning::of(seen, ()).with(|memo| {
-        let memo = Memo { range, recovery, ..memo };
+        let memo = Memo {
+            range,
+            recovery,
+            ..memo
+        };
         // The files change, and `start` would refuse the record: this recovery removes it.
         match stopped {
-            Some(stopped) => Memo { recorded: false, deleted_claims: memo.deleted_claims || stopped.deleted_claims, ..memo },
+            Some(stopped) => Memo {
+                recorded: false,
+                deleted_claims: memo.deleted_claims || stopped.deleted_claims,
+                ..memo
+            },
             None => memo,
         }
     })))
@@ -70,26 +100,46 @@ pub(super) fn begin(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&S
 /// Pods that still exist. The controller stops one after the other; with `OrderedReady`, it waits at the first one that is not Ready. Then
 /// their servers may be the running cluster.
 fn pods_there(seen: &Snapshot) -> Option<Beginning<()>> {
-    let pods: Vec<&Pod> = seen.members.values().filter_map(|member| member.pod.as_ref()).collect();
+    let pods: Vec<&Pod> = seen
+        .members
+        .values()
+        .filter_map(|member| member.pod.as_ref())
+        .collect();
     let names = |pods: &[&Pod]| pods.iter().map(|pod| pod.name.clone()).collect::<Vec<_>>();
-    let stopping: Vec<&Pod> = pods.iter().copied().filter(|pod| pod.deletion.is_some()).collect();
+    let stopping: Vec<&Pod> = pods
+        .iter()
+        .copied()
+        .filter(|pod| pod.deletion.is_some())
+        .collect();
     if !stopping.is_empty() {
         let why = format!("{} is stopping", names(&stopping).join(", "));
-        return Some(Beginning::Wait { why, limit: LEAVE, then: None });
+        return Some(Beginning::Wait {
+            why,
+            limit: LEAVE,
+            then: None,
+        });
     }
     let (name, names) = (&seen.target.name, names(&pods));
     if names.is_empty() {
         return None;
     }
-    let summary =
-        format!("StatefulSet {name} is scaled to 0, but some of its pods still exist: their servers may be the running cluster");
-    let refusal = Refusal::new(&SCALED_TO_ZERO, summary).because(names.iter().map(|pod| format!("pod/{pod}"))).may_pass();
-    let refusal = refusal.plugin(&format!("status {name}")).kubectl(&format!("delete pod {}", names.join(" ")));
+    let summary = format!(
+        "StatefulSet {name} is scaled to 0, but some of its pods still exist: their servers may be the running cluster"
+    );
+    let refusal = Refusal::new(&SCALED_TO_ZERO, summary)
+        .because(names.iter().map(|pod| format!("pod/{pod}")))
+        .may_pass();
+    let refusal = refusal
+        .plugin(&format!("status {name}"))
+        .kubectl(&format!("delete pod {}", names.join(" ")));
     Some(Beginning::Refuse(refusal))
 }
 
 fn wrong_number(asked: &RecoveryRequest, seen: &Snapshot, range: Range) -> Option<Refusal> {
-    let choice = asked.choice.as_ref().filter(|choice| !range.ordinals().any(|ordinal| ordinal == choice.ordinal))?;
+    let choice = asked
+        .choice
+        .as_ref()
+        .filter(|choice| !range.ordinals().any(|ordinal| ordinal == choice.ordinal))?;
     let refusal = not_one_of(seen, &seen.pod_name(choice.ordinal));
     Some(refusal.plugin(&format!("galera grastate {}", seen.target.name)))
 }
@@ -97,24 +147,33 @@ fn wrong_number(asked: &RecoveryRequest, seen: &Snapshot, range: Range) -> Optio
 fn unsaid(asked: &RecoveryRequest, seen: &Snapshot, stopped: Option<&Stopped>) -> Refusal {
     let name = &seen.target.name;
     if stopped.is_some() {
-        let summary = format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
+        let summary =
+            format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
         return Refusal::new(&SCALED_TO_ZERO, summary).plugin(&format!("start {name}"));
     }
     let summary = format!("StatefulSet {name} is scaled to 0: its number of members is unknown");
-    let refusal = Refusal::new(&SCALED_TO_ZERO, summary).because([format!("spec.replicas of statefulset/{name}: 0")]);
+    let refusal = Refusal::new(&SCALED_TO_ZERO, summary)
+        .because([format!("spec.replicas of statefulset/{name}: 0")]);
     if seen.objects.stateful_set.claim_templates.is_empty() && members(seen) == Some(1) {
         return refusal.kubectl(&format!("scale statefulset {name} --replicas=1"));
     }
-    refusal
-        .plugin(&format!("galera grastate {name}"))
-        .plugin(&RecoveryRequest { members: Some(claimed(seen)), ..asked.clone() }.typed(name))
+    refusal.plugin(&format!("galera grastate {name}")).plugin(
+        &RecoveryRequest {
+            members: Some(claimed(seen)),
+            ..asked.clone()
+        }
+        .typed(name),
+    )
 }
 
 /// As many members as have PVCs. The user can give another number.
 fn claimed(seen: &Snapshot) -> u32 {
     let set = &seen.objects.stateful_set;
     let claims = seen.objects.claims.known().into_iter().flatten();
-    let last = claims.filter_map(|claim| set.ordinal_of_claim(&claim.name)).filter(|ordinal| ordinal.0 < MOST_ORDINALS).max();
+    let last = claims
+        .filter_map(|claim| set.ordinal_of_claim(&claim.name))
+        .filter(|ordinal| ordinal.0 < MOST_ORDINALS)
+        .max();
     last.map_or(3, |last| (last.0 + 1).saturating_sub(set.start).max(1))
 }
 
@@ -123,6 +182,10 @@ fn beyond(seen: &Snapshot, range: Range) -> Result<Vec<String>, Why> {
     let set = &seen.objects.stateful_set;
     let is_beyond = |ordinal: Ordinal| !range.ordinals().any(|wanted| wanted == ordinal);
     let claims = seen.objects.claims.known().map_err(Clone::clone)?;
-    let left = claims.iter().filter(|claim| set.ordinal_of_claim(&claim.name).is_some_and(is_beyond));
-    Ok(left.map(|claim| format!("persistentvolumeclaim/{}", claim.name)).collect())
+    let left = claims
+        .iter()
+        .filter(|claim| set.ordinal_of_claim(&claim.name).is_some_and(is_beyond));
+    Ok(left
+        .map(|claim| format!("persistentvolumeclaim/{}", claim.name))
+        .collect())
 }

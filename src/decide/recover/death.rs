@@ -23,7 +23,9 @@ pub fn proof(seen: &Snapshot, ordinal: Ordinal) -> Option<Proof> {
     let member = seen.members.get(&ordinal)?;
     let name = member.pod.as_ref()?.node.as_ref()?;
     let nodes = seen.objects.nodes.known().ok()?;
-    let Some(node) = nodes.iter().find(|node| node.name == *name) else { return Some(Proof::NodeGone(name.clone())) };
+    let Some(node) = nodes.iter().find(|node| node.name == *name) else {
+        return Some(Proof::NodeGone(name.clone()));
+    };
     if node.is_out_of_service() {
         return Some(Proof::OutOfService(name.clone()));
     }
@@ -33,14 +35,23 @@ pub fn proof(seen: &Snapshot, ordinal: Ordinal) -> Option<Proof> {
         ContainerState::Waiting { .. } => container.last_end.as_ref()?,
         ContainerState::Running { .. } | ContainerState::Unreported => return None,
     };
-    Some(Proof::Ended { container: container.name.clone(), exit_code: end.exit_code })
+    Some(Proof::Ended {
+        container: container.name.clone(),
+        exit_code: end.exit_code,
+    })
 }
 
 impl std::fmt::Display for Proof {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Ended { container, exit_code } => {
-                write!(f, "its node says that the container {container} has ended (exit code {exit_code})")
+            Self::Ended {
+                container,
+                exit_code,
+            } => {
+                write!(
+                    f,
+                    "its node says that the container {container} has ended (exit code {exit_code})"
+                )
             }
             Self::NodeGone(node) => write!(f, "its node {node} no longer exists"),
             Self::OutOfService(node) => write!(f, "its node {node} is marked out of service"),

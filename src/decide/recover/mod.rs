@@ -35,7 +35,11 @@ pub enum Route {
     Nothing,
     /// It recovers by itself: what to wait for, and how long that may take. `then`: after that time it cannot recover by itself any more,
     /// and a bootstrap is correct. These members run without a quorum.
-    Wait { why: String, limit: Duration, then: Option<BTreeSet<Ordinal>> },
+    Wait {
+        why: String,
+        limit: Duration,
+        then: Option<BTreeSet<Ordinal>>,
+    },
     /// The cluster serves without these members. The cause does not go away by itself: each needs an SST.
     Rebuild(BTreeMap<Ordinal, String>),
     /// There is no primary component, and none will form by itself: one member must bootstrap the cluster from its files. The members in
@@ -90,14 +94,30 @@ const PASSES: &[&str] = &[
 #[must_use]
 pub fn route(seen: &Snapshot) -> Route {
     let findings = verdict(seen).findings;
-    if let Some(stop) = findings.iter().find(|finding| NO_CHOICE.contains(&finding.rule.code)) {
+    if let Some(stop) = findings
+        .iter()
+        .find(|finding| NO_CHOICE.contains(&finding.rule.code))
+    {
         return Route::Refused(Box::new(stop.clone()));
     }
-    if let Some(moving) = findings.iter().find(|finding| finding.rule.code == galera::RENEGOTIATING.code) {
-        return Route::Wait { why: moving.summary.clone(), limit: REFORM, then: None };
+    if let Some(moving) = findings
+        .iter()
+        .find(|finding| finding.rule.code == galera::RENEGOTIATING.code)
+    {
+        return Route::Wait {
+            why: moving.summary.clone(),
+            limit: REFORM,
+            then: None,
+        };
     }
-    if !matches!(Topology::of(seen), Topology::Galera | Topology::Unknown { .. }) {
-        let finding = Finding::new(&galera::WITHOUT_GALERA, format!("{} is no Galera cluster", seen.target.name));
+    if !matches!(
+        Topology::of(seen),
+        Topology::Galera | Topology::Unknown { .. }
+    ) {
+        let finding = Finding::new(
+            &galera::WITHOUT_GALERA,
+            format!("{} is no Galera cluster", seen.target.name),
+        );
         return Route::Refused(Box::new(finding));
     }
     let groups = Groups::of(seen);
@@ -108,18 +128,33 @@ pub fn route(seen: &Snapshot) -> Route {
     if !hidden.is_empty() {
         return of_hidden(seen, &hidden, &findings);
     }
-    if groups.components.is_empty() { of_all_down(&findings) } else { of_component(seen, &groups, &findings) }
+    if groups.components.is_empty() {
+        of_all_down(&findings)
+    } else {
+        of_component(seen, &groups, &findings)
+    }
 }
 
 /// Servers that may run although they do not respond: they may be the primary component (safety A1).
 fn hidden(seen: &Snapshot) -> impl Iterator<Item = Ordinal> + '_ {
     let ordinals = seen.members.keys().copied();
-    ordinals.filter(|ordinal| matches!(standing(seen, *ordinal), Standing::Unseen(_) | Standing::Hung))
+    ordinals.filter(|ordinal| {
+        matches!(
+            standing(seen, *ordinal),
+            Standing::Unseen(_) | Standing::Hung
+        )
+    })
 }
 
 /// The most severe finding about one pod among those that `fits`.
-fn about<'a>(findings: &'a [Finding], pod: &str, fits: impl Fn(&Finding) -> bool) -> Option<&'a Finding> {
-    findings.iter().find(|finding| finding.pods.iter().any(|named| named == pod) && fits(finding))
+fn about<'a>(
+    findings: &'a [Finding],
+    pod: &str,
+    fits: impl Fn(&Finding) -> bool,
+) -> Option<&'a Finding> {
+    findings
+        .iter()
+        .find(|finding| finding.pods.iter().any(|named| named == pod) && fits(finding))
 }
 
 fn is_any(codes: &'static [&'static str]) -> impl Fn(&Finding) -> bool {
@@ -129,40 +164,72 @@ fn is_any(codes: &'static [&'static str]) -> impl Fn(&Finding) -> bool {
 /// There is a primary component. What to do about members that are not Synced in it.
 fn of_members(seen: &Snapshot, findings: &[Finding]) -> Route {
     let wanted = seen.objects.stateful_set.wanted();
-    let away: Vec<(Ordinal, String)> =
-        wanted.filter(|ordinal| !is_synced(seen, *ordinal)).map(|ordinal| (ordinal, seen.pod_name(ordinal))).collect();
+    let away: Vec<(Ordinal, String)> = wanted
+        .filter(|ordinal| !is_synced(seen, *ordinal))
+        .map(|ordinal| (ordinal, seen.pod_name(ordinal)))
+        .collect();
     if away.is_empty() {
         return Route::Nothing;
     }
     let to_copy: BTreeMap<Ordinal, String> = away
         .iter()
-        .filter_map(|(ordinal, pod)| Some((*ordinal, about(findings, pod, is_any(COPY_ANEW))?.summary.clone())))
+        .filter_map(|(ordinal, pod)| {
+            Some((
+                *ordinal,
+                about(findings, pod, is_any(COPY_ANEW))?.summary.clone(),
+            ))
+        })
         .collect();
     if !to_copy.is_empty() {
         return Route::Rebuild(to_copy);
     }
-    let stands = |finding: &Finding| finding.rule.severity == Severity::Error && !is_any(PASSES)(finding);
-    if let Some(stop) = away.iter().find_map(|(_, pod)| about(findings, pod, stands)) {
+    let stands =
+        |finding: &Finding| finding.rule.severity == Severity::Error && !is_any(PASSES)(finding);
+    if let Some(stop) = away
+        .iter()
+        .find_map(|(_, pod)| about(findings, pod, stands))
+    {
         return Route::Refused(Box::new(stop.clone()));
     }
-    let says = away.iter().map(|(_, pod)| match about(findings, pod, is_any(PASSES)) {
-        Some(finding) => finding.summary.clone(),
-        None => format!("{pod} is not Synced yet"),
-    });
+    let says = away
+        .iter()
+        .map(|(_, pod)| match about(findings, pod, is_any(PASSES)) {
+            Some(finding) => finding.summary.clone(),
+            None => format!("{pod} is not Synced yet"),
+        });
     let mut says: Vec<String> = says.collect();
     says.dedup();
-    Route::Wait { why: says.join("; "), limit: TRANSFER, then: None }
+    Route::Wait {
+        why: says.join("; "),
+        limit: TRANSFER,
+        then: None,
+    }
 }
 
 fn is_synced(seen: &Snapshot, ordinal: Ordinal) -> bool {
-    let server = seen.members.get(&ordinal).and_then(|member| member.server.known().ok());
-    server.and_then(|server| server.galera.as_ref()).is_some_and(|galera| galera.status.serves())
+    let server = seen
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.server.known().ok());
+    server
+        .and_then(|server| server.galera.as_ref())
+        .is_some_and(|galera| galera.status.serves())
 }
 
 fn of_hidden(seen: &Snapshot, hidden: &[Ordinal], findings: &[Finding]) -> Route {
-    let names: Vec<String> = hidden.iter().map(|ordinal| seen.pod_name(*ordinal)).collect();
-    let told = names.iter().find_map(|pod| about(findings, pod, |finding| finding.rule.severity >= Severity::Warning));
-    let summary = format!("{} could not be queried, and may be Primary", names.join(", "));
+    let names: Vec<String> = hidden
+        .iter()
+        .map(|ordinal| seen.pod_name(*ordinal))
+        .collect();
+    let told = names.iter().find_map(|pod| {
+        about(findings, pod, |finding| {
+            finding.rule.severity >= Severity::Warning
+        })
+    });
+    let summary = format!(
+        "{} could not be queried, and may be Primary",
+        names.join(", ")
+    );
     let mut finding = Finding::new(&galera::NO_PRIMARY_SEEN, summary).about(names);
     if let Some(told) = told {
         finding.evidence.clone_from(&told.evidence);
@@ -173,12 +240,28 @@ fn of_hidden(seen: &Snapshot, hidden: &[Ordinal], findings: &[Finding]) -> Route
 
 /// No server responds, and none can run unseen: the cluster starts for the first time, or all members have ended.
 fn of_all_down(findings: &[Finding]) -> Route {
-    let down = [galera::ALL_DOWN.code, kubernetes::NO_SERVER_RUNS.code, kubernetes::NO_PODS.code];
-    if findings.iter().any(|finding| down.contains(&finding.rule.code)) {
-        return Route::Bootstrap { alive: BTreeSet::new() };
+    let down = [
+        galera::ALL_DOWN.code,
+        kubernetes::NO_SERVER_RUNS.code,
+        kubernetes::NO_PODS.code,
+    ];
+    if findings
+        .iter()
+        .any(|finding| down.contains(&finding.rule.code))
+    {
+        return Route::Bootstrap {
+            alive: BTreeSet::new(),
+        };
     }
-    let why = findings.first().map_or_else(|| "the servers are starting".to_owned(), |finding| finding.summary.clone());
-    Route::Wait { why, limit: REFORM, then: None }
+    let why = findings.first().map_or_else(
+        || "the servers are starting".to_owned(),
+        |finding| finding.summary.clone(),
+    );
+    Route::Wait {
+        why,
+        limit: REFORM,
+        then: None,
+    }
 }
 
 /// Servers respond, and none is Primary. They become Primary by themselves when the others return, unless these are proven dead.
@@ -191,21 +274,52 @@ fn of_component(seen: &Snapshot, groups: &Groups, findings: &[Finding]) -> Route
         .chain(seen.objects.stateful_set.wanted())
         .filter(|ordinal| !component.ordinals.contains(ordinal))
         .collect();
-    let dead: BTreeSet<Ordinal> = missing.iter().copied().filter(|ordinal| proof(seen, *ordinal).is_some()).collect();
+    let dead: BTreeSet<Ordinal> = missing
+        .iter()
+        .copied()
+        .filter(|ordinal| proof(seen, *ordinal).is_some())
+        .collect();
     // The only member has no others to wait for.
-    let is_alone = component.ordinals.len() == 1 && component.others.is_empty() && seen.objects.stateful_set.replicas == 1;
-    if groups.components.len() == 1 && dead.len() == missing.len() && (!missing.is_empty() || is_alone) {
-        return Route::Bootstrap { alive: component.ordinals.clone() };
+    let is_alone = component.ordinals.len() == 1
+        && component.others.is_empty()
+        && seen.objects.stateful_set.replicas == 1;
+    if groups.components.len() == 1
+        && dead.len() == missing.len()
+        && (!missing.is_empty() || is_alone)
+    {
+        return Route::Bootstrap {
+            alive: component.ordinals.clone(),
+        };
     }
     // A member that is seen to wait for the others, or that is dead, is not in a primary component.
-    let accounted = |ordinal: &Ordinal| dead.contains(ordinal) || standing(seen, *ordinal) == Standing::Quiet;
-    let then = missing.iter().all(accounted).then(|| groups.components.iter().flat_map(|one| &one.ordinals).copied().collect());
-    let open: Vec<String> =
-        missing.iter().filter(|ordinal| !dead.contains(ordinal)).map(|ordinal| seen.pod_name(*ordinal)).collect();
+    let accounted =
+        |ordinal: &Ordinal| dead.contains(ordinal) || standing(seen, *ordinal) == Standing::Quiet;
+    let then = missing.iter().all(accounted).then(|| {
+        groups
+            .components
+            .iter()
+            .flat_map(|one| &one.ordinals)
+            .copied()
+            .collect()
+    });
+    let open: Vec<String> = missing
+        .iter()
+        .filter(|ordinal| !dead.contains(ordinal))
+        .map(|ordinal| seen.pod_name(*ordinal))
+        .collect();
     let why = if open.is_empty() {
-        findings.first().map_or_else(String::new, |finding| finding.summary.clone())
+        findings
+            .first()
+            .map_or_else(String::new, |finding| finding.summary.clone())
     } else {
-        format!("the cluster recovers by itself when {} is back; its server may still run", open.join(", "))
+        format!(
+            "the cluster recovers by itself when {} is back; its server may still run",
+            open.join(", ")
+        )
     };
-    Route::Wait { why, limit: REFORM, then }
+    Route::Wait {
+        why,
+        limit: REFORM,
+        then,
+    }
 }

@@ -35,8 +35,22 @@ pub mod volumes;
 #[must_use]
 pub fn catalog() -> &'static [&'static Rule] {
     static ALL: LazyLock<Vec<&'static Rule>> = LazyLock::new(|| {
-        let first = [kubernetes::ALL, start::ALL, galera::ALL, replication::ALL, storage::ALL];
-        let last = [managers::ALL, backup::ALL, operations::ALL, volumes::ALL, primary::ALL, restore::ALL, unseen::ALL];
+        let first = [
+            kubernetes::ALL,
+            start::ALL,
+            galera::ALL,
+            replication::ALL,
+            storage::ALL,
+        ];
+        let last = [
+            managers::ALL,
+            backup::ALL,
+            operations::ALL,
+            volumes::ALL,
+            primary::ALL,
+            restore::ALL,
+            unseen::ALL,
+        ];
         let mut all = [first.concat(), last.concat()].concat();
         all.sort_by_key(|rule| rule.code);
         all
@@ -48,7 +62,10 @@ pub fn catalog() -> &'static [&'static Rule] {
 #[must_use]
 pub fn explain(code: &str) -> Option<&'static Rule> {
     let code = code.trim().to_ascii_uppercase();
-    catalog().iter().find(|rule| rule.code == code || rule.code.strip_prefix("MDB") == Some(&code)).copied()
+    catalog()
+        .iter()
+        .find(|rule| rule.code == code || rule.code.strip_prefix("MDB") == Some(&code))
+        .copied()
 }
 
 /// The first digit of a code, and what its family is about.
@@ -88,9 +105,15 @@ pub fn catalog_markdown() -> String {
     );
     for (digit, name) in FAMILIES {
         page.push_str(&format!("\n## {digit}xx {name}\n"));
-        for rule in catalog().iter().filter(|rule| rule.code[3..].starts_with(*digit)) {
+        for rule in catalog()
+            .iter()
+            .filter(|rule| rule.code[3..].starts_with(*digit))
+        {
             let severity = rule.severity.name();
-            page.push_str(&format!("\n### {} {}\n\n*{severity}*\n\n{}\n", rule.code, rule.title, rule.explanation));
+            page.push_str(&format!(
+                "\n### {} {}\n\n*{severity}*\n\n{}\n",
+                rule.code, rule.title, rule.explanation
+            ));
         }
     }
     page
@@ -105,19 +128,46 @@ mod tests {
         let codes: Vec<&str> = catalog().iter().map(|rule| rule.code).collect();
         assert!(codes.windows(2).all(|pair| pair[0] < pair[1]), "{codes:?}");
         for code in codes {
-            assert!(code.len() == 6 && code.starts_with("MDB") && code[3..].chars().all(|c| c.is_ascii_digit()), "{code}");
-            assert!(FAMILIES.iter().any(|(digit, _)| code[3..].starts_with(*digit)), "{code}");
+            assert!(
+                code.len() == 6
+                    && code.starts_with("MDB")
+                    && code[3..].chars().all(|c| c.is_ascii_digit()),
+                "{code}"
+            );
+            assert!(
+                FAMILIES
+                    .iter()
+                    .any(|(digit, _)| code[3..].starts_with(*digit)),
+                "{code}"
+            );
         }
     }
 
     #[test]
     fn every_rule_is_explained_in_full_sentences() {
         for rule in catalog() {
-            assert!(rule.explanation.len() > 150, "{} says too little", rule.code);
+            assert!(
+                rule.explanation.len() > 150,
+                "{} says too little",
+                rule.code
+            );
             assert!(rule.explanation.ends_with(['.', ')', '`']), "{}", rule.code);
-            assert!(!rule.title.ends_with('.') && rule.title.len() <= 90, "{}: {}", rule.code, rule.title);
-            assert!(rule.explanation.lines().all(|line| line.trim() == line), "{} has stray blanks", rule.code);
-            assert!(!rule.explanation.replace("\n\n", "").contains('\n'), "{}: a paragraph is one line", rule.code);
+            assert!(
+                !rule.title.ends_with('.') && rule.title.len() <= 90,
+                "{}: {}",
+                rule.code,
+                rule.title
+            );
+            assert!(
+                rule.explanation.lines().all(|line| line.trim() == line),
+                "{} has stray blanks",
+                rule.code
+            );
+            assert!(
+                !rule.explanation.replace("\n\n", "").contains('\n'),
+                "{}: a paragraph is one line",
+                rule.code
+            );
         }
     }
 

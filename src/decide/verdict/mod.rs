@@ -83,25 +83,46 @@ pub fn verdict(seen: &Snapshot) -> Verdict {
     findings.extend(unseen::findings(&scene));
     findings.extend(managers::ready_lies(&scene, &findings));
     let mut findings = joined(start::explained(&scene, findings));
-    findings.iter_mut().for_each(|finding| cure::name(&scene, finding));
-    for finding in findings.iter_mut().filter(|finding| finding.next.is_empty()) {
-        finding.next.push(NextCommand::Plugin(vec!["explain".to_owned(), finding.rule.code.to_owned()]));
+    findings
+        .iter_mut()
+        .for_each(|finding| cure::name(&scene, finding));
+    for finding in findings
+        .iter_mut()
+        .filter(|finding| finding.next.is_empty())
+    {
+        finding.next.push(NextCommand::Plugin(vec![
+            "explain".to_owned(),
+            finding.rule.code.to_owned(),
+        ]));
     }
-    findings.iter_mut().flat_map(|finding| &mut finding.next).for_each(|command| name_container(&scene, command));
+    findings
+        .iter_mut()
+        .flat_map(|finding| &mut finding.next)
+        .for_each(|command| name_container(&scene, command));
     findings.sort_by(|a, b| {
         let rank = |finding: &Finding| (Reverse(weight(finding.rule)), finding.rule.code);
         (rank(a), &a.pods).cmp(&(rank(b), &b.pods))
     });
     let state = state(&scene, &findings);
-    Verdict { state, headline: headline(&scene, state, &findings), findings }
+    Verdict {
+        state,
+        headline: headline(&scene, state, &findings),
+        findings,
+    }
 }
 
 /// Of a pod with several containers `kubectl logs` shows the first one.
 fn name_container(scene: &Scene, command: &mut NextCommand) {
-    let NextCommand::Kubectl(words) = command else { return };
-    let [verb, pod, ..] = words.as_slice() else { return };
+    let NextCommand::Kubectl(words) = command else {
+        return;
+    };
+    let [verb, pod, ..] = words.as_slice() else {
+        return;
+    };
     let has_several = |pod: &Pod| pod.containers.len() > 1;
-    let several = scene.pods().any(|(_, other)| other.name == *pod && has_several(other));
+    let several = scene
+        .pods()
+        .any(|(_, other)| other.name == *pod && has_several(other));
     if verb == "logs" && several && !words.iter().any(|word| word == "-c") {
         let container = scene.seen.objects.stateful_set.layout.container.clone();
         words.splice(2..2, ["-c".to_owned(), container]);
@@ -110,14 +131,25 @@ fn name_container(scene: &Scene, command: &mut NextCommand) {
 
 /// Joins findings that are the same on several pods. Findings with details of a single pod stay separate.
 fn joined(findings: Vec<Finding>) -> Vec<Finding> {
-    let apart = [rules::replication::ERRANT.code, rules::storage::CLAIM_DELETED.code, rules::kubernetes::SERVICE_TO_BAD_POD.code];
+    let apart = [
+        rules::replication::ERRANT.code,
+        rules::storage::CLAIM_DELETED.code,
+        rules::kubernetes::SERVICE_TO_BAD_POD.code,
+    ];
     // Each object that is not a pod has its own finding.
     let is_apart = |code: &str| apart.contains(&code) || code.starts_with("MDB6");
     let mut joined: Vec<Finding> = Vec::new();
     for finding in findings {
-        let cause = |finding: &Finding| finding.reason.as_ref().map(|reason| reason.rule.map(|rule| rule.code));
+        let cause = |finding: &Finding| {
+            finding
+                .reason
+                .as_ref()
+                .map(|reason| reason.rule.map(|rule| rule.code))
+        };
         let alike = |other: &&mut Finding| {
-            other.rule.code == finding.rule.code && cause(other) == cause(&finding) && !is_apart(finding.rule.code)
+            other.rule.code == finding.rule.code
+                && cause(other) == cause(&finding)
+                && !is_apart(finding.rule.code)
         };
         match joined.iter_mut().find(alike) {
             Some(first) => {
@@ -128,7 +160,10 @@ fn joined(findings: Vec<Finding>) -> Vec<Finding> {
         }
     }
     for finding in &mut joined {
-        let (named, others): (Vec<&String>, Vec<&String>) = finding.pods.iter().partition(|pod| mentions(&finding.summary, pod));
+        let (named, others): (Vec<&String>, Vec<&String>) = finding
+            .pods
+            .iter()
+            .partition(|pod| mentions(&finding.summary, pod));
         if !named.is_empty() && !others.is_empty() {
             finding.summary = format!("{}; likewise {}", finding.summary, list(&others));
         }
@@ -137,7 +172,9 @@ fn joined(findings: Vec<Finding>) -> Vec<Finding> {
 }
 
 fn mentions(summary: &str, pod: &str) -> bool {
-    summary.split(|c: char| !(c.is_ascii_alphanumeric() || c == '-')).any(|word| word == pod)
+    summary
+        .split(|c: char| !(c.is_ascii_alphanumeric() || c == '-'))
+        .any(|word| word == pod)
 }
 
 /// Rules that mean: clients cannot write, or acknowledged rows are in danger.
@@ -182,11 +219,17 @@ enum FindingWeight {
 }
 
 fn state(scene: &Scene, findings: &[Finding]) -> State {
-    let blind = scene.wanted().any(|ordinal| matches!(scene.standing(ordinal), Standing::Unseen(_)));
-    let none_is_up = scene.wanted().all(|ordinal| scene.standing(ordinal) != Standing::Up);
+    let blind = scene
+        .wanted()
+        .any(|ordinal| matches!(scene.standing(ordinal), Standing::Unseen(_)));
+    let none_is_up = scene
+        .wanted()
+        .all(|ordinal| scene.standing(ordinal) != Standing::Up);
     match findings.iter().map(|finding| weight(finding.rule)).max() {
         Some(FindingWeight::Critical) => State::Critical,
-        Some(FindingWeight::Error) if (none_is_up && !blind) || clients::are_turned_away(scene) => State::Critical,
+        Some(FindingWeight::Error) if (none_is_up && !blind) || clients::are_turned_away(scene) => {
+            State::Critical
+        }
         Some(FindingWeight::Error) => State::Degraded,
         Some(FindingWeight::Unseen) => State::Unknown,
         _ if blind => State::Unknown,
@@ -198,19 +241,29 @@ fn state(scene: &Scene, findings: &[Finding]) -> State {
 /// `Degraded: 2 of 3 members Synced in one primary component; the server of db-2 is crash-looping (2 more findings)`.
 fn headline(scene: &Scene, state: State, findings: &[Finding]) -> String {
     let shape = galera::shape(scene).or_else(|| replication::shape(scene));
-    let worst = findings.first().filter(|finding| weight(finding.rule) > FindingWeight::Info && state != State::Healthy);
+    let worst = findings
+        .first()
+        .filter(|finding| weight(finding.rule) > FindingWeight::Info && state != State::Healthy);
     let parts: Vec<String> = match (state, worst) {
         (State::Critical, Some(worst)) => vec![worst.summary.clone()],
         (_, Some(worst)) => shape.into_iter().chain([worst.summary.clone()]).collect(),
         (_, None) => shape.into_iter().collect(),
     };
-    let more = findings.iter().filter(|finding| finding.rule.severity > Severity::Info).count().saturating_sub(1);
+    let more = findings
+        .iter()
+        .filter(|finding| finding.rule.severity > Severity::Info)
+        .count()
+        .saturating_sub(1);
     let more = match more {
         0 => String::new(),
         1 => " (1 more finding)".to_owned(),
         more => format!(" ({more} more findings)"),
     };
-    let said = if parts.is_empty() { "the state of its servers is unknown".to_owned() } else { parts.join("; ") };
+    let said = if parts.is_empty() {
+        "the state of its servers is unknown".to_owned()
+    } else {
+        parts.join("; ")
+    };
     format!("{}: {said}{more}", state.name())
 }
 

@@ -23,9 +23,20 @@ pub(super) struct Scene<'a> {
 
 impl<'a> Scene<'a> {
     pub(super) fn new(seen: &'a Snapshot) -> Self {
-        let all = seen.members.keys().copied().chain(seen.objects.stateful_set.wanted());
-        let standings = all.map(|ordinal| (ordinal, standing(seen, ordinal))).collect();
-        Self { seen, standings, groups: Groups::of(seen), topology: Topology::of(seen) }
+        let all = seen
+            .members
+            .keys()
+            .copied()
+            .chain(seen.objects.stateful_set.wanted());
+        let standings = all
+            .map(|ordinal| (ordinal, standing(seen, ordinal)))
+            .collect();
+        Self {
+            seen,
+            standings,
+            groups: Groups::of(seen),
+            topology: Topology::of(seen),
+        }
     }
 
     pub(super) fn pod_name(&self, ordinal: Ordinal) -> String {
@@ -33,11 +44,17 @@ impl<'a> Scene<'a> {
     }
 
     pub(super) fn names(&self, ordinals: impl IntoIterator<Item = Ordinal>) -> Vec<String> {
-        ordinals.into_iter().map(|ordinal| self.pod_name(ordinal)).collect()
+        ordinals
+            .into_iter()
+            .map(|ordinal| self.pod_name(ordinal))
+            .collect()
     }
 
     pub(super) fn standing(&self, ordinal: Ordinal) -> Standing<'a> {
-        self.standings.get(&ordinal).copied().unwrap_or(Standing::Down)
+        self.standings
+            .get(&ordinal)
+            .copied()
+            .unwrap_or(Standing::Down)
     }
 
     /// The ordinals that the StatefulSet should have, with or without a pod.
@@ -55,12 +72,18 @@ impl<'a> Scene<'a> {
 
     /// Every existing pod.
     pub(super) fn pods(&self) -> impl Iterator<Item = (Ordinal, &'a Pod)> + use<'a> {
-        self.seen.members.iter().filter_map(|(ordinal, member)| Some((*ordinal, member.pod.as_ref()?)))
+        self.seen
+            .members
+            .iter()
+            .filter_map(|(ordinal, member)| Some((*ordinal, member.pod.as_ref()?)))
     }
 
     /// Every server that responded.
     pub(super) fn up(&self) -> impl Iterator<Item = (Ordinal, &'a Server)> + use<'a> {
-        self.seen.members.iter().filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
+        self.seen
+            .members
+            .iter()
+            .filter_map(|(ordinal, member)| Some((*ordinal, member.server.known().ok()?)))
     }
 
     /// Why the state of this server is unknown.
@@ -75,7 +98,9 @@ impl<'a> Scene<'a> {
     /// Why the files of this ordinal are unknown, although its server could be queried.
     pub(super) fn files_gap(&self, ordinal: Ordinal) -> Option<&'a Why> {
         let why = self.member(ordinal)?.files.known().err()?;
-        (self.standing(ordinal) == Standing::Up && !matches!(why, Why::NotAsked | Why::NotRunning(_))).then_some(why)
+        (self.standing(ordinal) == Standing::Up
+            && !matches!(why, Why::NotAsked | Why::NotRunning(_)))
+        .then_some(why)
     }
 
     pub(super) fn database(&self, ordinal: Ordinal) -> Option<&'a Container> {
@@ -84,29 +109,47 @@ impl<'a> Scene<'a> {
 
     /// Whether the node of this pod is known to be NotReady or gone.
     pub(super) fn on_bad_node(&self, ordinal: Ordinal) -> bool {
-        let (Some(name), Ok(nodes)) = (self.pod(ordinal).and_then(|pod| pod.node.as_ref()), self.seen.objects.nodes.known())
-        else {
+        let (Some(name), Ok(nodes)) = (
+            self.pod(ordinal).and_then(|pod| pod.node.as_ref()),
+            self.seen.objects.nodes.known(),
+        ) else {
             return false;
         };
-        nodes.iter().find(|node| node.name == *name).is_none_or(|node| node.ready != NodeReady::Yes)
+        nodes
+            .iter()
+            .find(|node| node.name == *name)
+            .is_none_or(|node| node.ready != NodeReady::Yes)
     }
 
     /// After each start of a replica, the operator makes it read-only and sets its source.
     pub(super) fn is_kept_by_operator(&self) -> bool {
         let manager = &self.seen.objects.manager;
         let owned = manager.operator().is_some_and(|operator| operator.owns);
-        owned && manager.view().is_none_or(|view| view.spec.mode == ClusterMode::Replication && !view.spec.suspended)
+        owned
+            && manager.view().is_none_or(|view| {
+                view.spec.mode == ClusterMode::Replication && !view.spec.suspended
+            })
     }
 
     /// The operator's maintenance mode keeps every server read-only.
     pub(super) fn is_kept_read_only(&self) -> bool {
-        let maintenance = self.seen.objects.manager.view().and_then(OperatorView::maintenance);
+        let maintenance = self
+            .seen
+            .objects
+            .manager
+            .view()
+            .and_then(OperatorView::maintenance);
         maintenance.is_some_and(|maintenance| maintenance.read_only)
     }
 
     /// The update strategy is `OnDelete`, and the operator deletes the old pods itself, one after the other.
     pub(super) fn operator_deletes_old_pods(&self) -> bool {
-        let strategy = self.seen.objects.manager.view().map(|view| view.spec.update_strategy.as_deref());
+        let strategy = self
+            .seen
+            .objects
+            .manager
+            .view()
+            .map(|view| view.spec.update_strategy.as_deref());
         matches!(strategy, Some(None | Some("ReplicasFirstPrimaryLast")))
     }
 
@@ -139,9 +182,17 @@ pub(super) fn verb<T>(names: &[T], one: &'static str, several: &'static str) -> 
 pub(super) fn process(disk: &Disk) -> String {
     match &disk.process {
         ServerProcess::None => "none runs".to_owned(),
-        ServerProcess::Running { pid, state, listening } => {
+        ServerProcess::Running {
+            pid,
+            state,
+            listening,
+        } => {
             let ports: Vec<String> = listening.iter().map(u16::to_string).collect();
-            let ports = if ports.is_empty() { "no port".to_owned() } else { format!("port {}", ports.join(", ")) };
+            let ports = if ports.is_empty() {
+                "no port".to_owned()
+            } else {
+                format!("port {}", ports.join(", "))
+            };
             format!("pid {pid}, state {state}, listens on {ports}")
         }
     }

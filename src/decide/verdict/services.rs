@@ -13,7 +13,10 @@ use crate::decide::verdict::scene::{Scene, list, verb};
 
 /// Services for clients with ready endpoints that cannot serve them. Headless ones are for the members.
 pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    let (Ok(services), Ok(slices)) = (scene.seen.objects.services.known(), scene.seen.objects.endpoint_slices.known()) else {
+    let (Ok(services), Ok(slices)) = (
+        scene.seen.objects.services.known(),
+        scene.seen.objects.endpoint_slices.known(),
+    ) else {
         return Vec::new();
     };
     let mut found = Vec::new();
@@ -25,31 +28,48 @@ pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
             .filter(|(_, ready)| **ready)
             .filter_map(|(pod, _)| Some((Ordinal::of_pod(&scene.seen.target.name, pod)?, pod)))
             .collect();
-        let bad: Vec<(&String, String)> =
-            ready.iter().filter_map(|(ordinal, pod)| Some((*pod, what_is_wrong(scene, *ordinal)?))).collect();
+        let bad: Vec<(&String, String)> = ready
+            .iter()
+            .filter_map(|(ordinal, pod)| Some((*pod, what_is_wrong(scene, *ordinal)?)))
+            .collect();
         let halves = in_halves(scene, &ready);
         if bad.is_empty() && halves.is_empty() {
             continue;
         }
         let names: Vec<&String> = bad.iter().map(|(pod, _)| *pod).collect();
         let summary = match bad.as_slice() {
-            [] => format!("Service {} sends clients to both sides of a split brain", service.name),
-            [(pod, wrong)] => format!("Service {} sends clients to {pod}, which {wrong}", service.name),
+            [] => format!(
+                "Service {} sends clients to both sides of a split brain",
+                service.name
+            ),
+            [(pod, wrong)] => format!(
+                "Service {} sends clients to {pod}, which {wrong}",
+                service.name
+            ),
             _ => {
                 let verb = verb(&names, "does", "do");
-                format!("Service {} sends clients to {}, which {verb} not serve them correctly", service.name, list(&names))
+                format!(
+                    "Service {} sends clients to {}, which {verb} not serve them correctly",
+                    service.name,
+                    list(&names)
+                )
             }
         };
         let pods: Vec<&String> = ready.values().copied().collect();
-        let mut finding = Finding::new(&rule::SERVICE_TO_BAD_POD, summary)
-            .seen(format!("ready endpoints of service/{}", service.name), list(&pods));
+        let mut finding = Finding::new(&rule::SERVICE_TO_BAD_POD, summary).seen(
+            format!("ready endpoints of service/{}", service.name),
+            list(&pods),
+        );
         for (pod, wrong) in &bad {
             finding = finding.seen(format!("server of {pod}"), wrong);
         }
         for half in halves {
             finding = finding.seen("primary component", half);
         }
-        let slices = format!("get endpointslices -l kubernetes.io/service-name={}", service.name);
+        let slices = format!(
+            "get endpointslices -l kubernetes.io/service-name={}",
+            service.name
+        );
         found.push(finding.kubectl(&slices).about(names));
     }
     found
@@ -67,13 +87,26 @@ fn what_is_wrong(scene: &Scene, ordinal: Ordinal) -> Option<String> {
         let status = &galera.status;
         return match (&status.cluster_status, &status.local_state) {
             (ClusterStatus::NonPrimary, _) => Some("is non-Primary".to_owned()),
-            (ClusterStatus::Disconnected | ClusterStatus::Other(_), _) => Some("has left the cluster".to_owned()),
-            (ClusterStatus::Primary, LocalState::Synced | LocalState::DonorDesynced) if status.ready => None,
-            (ClusterStatus::Primary, LocalState::Synced) => Some("accepts no statements".to_owned()),
-            (ClusterStatus::Primary, _) => Some(format!("is {} and not Synced", status.state_comment)),
+            (ClusterStatus::Disconnected | ClusterStatus::Other(_), _) => {
+                Some("has left the cluster".to_owned())
+            }
+            (ClusterStatus::Primary, LocalState::Synced | LocalState::DonorDesynced)
+                if status.ready =>
+            {
+                None
+            }
+            (ClusterStatus::Primary, LocalState::Synced) => {
+                Some("accepts no statements".to_owned())
+            }
+            (ClusterStatus::Primary, _) => {
+                Some(format!("is {} and not Synced", status.state_comment))
+            }
         };
     }
-    let stopped = server.channels.iter().any(|channel| !channel.sql_running || channel.io == IoThread::No);
+    let stopped = server
+        .channels
+        .iter()
+        .any(|channel| !channel.sql_running || channel.io == IoThread::No);
     stopped.then(|| "has stopped replicating".to_owned())
 }
 
@@ -81,7 +114,11 @@ fn what_is_wrong(scene: &Scene, ordinal: Ordinal) -> Option<String> {
 fn in_halves(scene: &Scene, ready: &BTreeMap<Ordinal, &String>) -> Vec<String> {
     let split = scene.groups.split_brain();
     let of = |component: &&Component| {
-        let inside: Vec<&String> = component.ordinals.iter().filter_map(|ordinal| ready.get(ordinal).copied()).collect();
+        let inside: Vec<&String> = component
+            .ordinals
+            .iter()
+            .filter_map(|ordinal| ready.get(ordinal).copied())
+            .collect();
         (!inside.is_empty()).then(|| list(&inside))
     };
     let halves: Vec<String> = split.iter().filter_map(of).collect();

@@ -10,7 +10,11 @@ use crate::decide::exit::Standing;
 use crate::decide::verdict::scene::Scene;
 
 /// Findings that a container has ended: its log may show the reason.
-const ENDED: &[&str] = &[kubernetes::CRASH_LOOP.code, kubernetes::CONTAINER_ENDED.code, kubernetes::INIT_FAILING.code];
+const ENDED: &[&str] = &[
+    kubernetes::CRASH_LOOP.code,
+    kubernetes::CONTAINER_ENDED.code,
+    kubernetes::INIT_FAILING.code,
+];
 /// Findings that a container is starting.
 const ON_ITS_WAY: &[&str] = &[kubernetes::STARTING.code, galera::JOINING.code];
 /// The longest run, in seconds, that is taken as a measure for the next one.
@@ -25,12 +29,19 @@ pub(super) fn explained(scene: &Scene, mut findings: Vec<Finding>) -> Vec<Findin
             findings.push(of_job(job, start));
             continue;
         }
-        let Ok(Some(failure)) = start.failure.known() else { continue };
+        let Ok(Some(failure)) = start.failure.known() else {
+            continue;
+        };
         let is_about_pod = |finding: &Finding| finding.pods == [start.pod.as_str()];
-        if let Some(ended) = findings.iter_mut().find(|finding| ENDED.contains(&finding.rule.code) && is_about_pod(finding)) {
+        if let Some(ended) = findings
+            .iter_mut()
+            .find(|finding| ENDED.contains(&finding.rule.code) && is_about_pod(finding))
+        {
             explain(scene, ended, start, failure);
         } else if let Some(ended) = between_two_ends(scene, start, failure) {
-            findings.retain(|finding| !(ON_ITS_WAY.contains(&finding.rule.code) && is_about_pod(finding)));
+            findings.retain(|finding| {
+                !(ON_ITS_WAY.contains(&finding.rule.code) && is_about_pod(finding))
+            });
             findings.push(ended);
         }
     }
@@ -48,14 +59,29 @@ fn between_two_ends(scene: &Scene, start: &FailedStart, failure: &StartFailure) 
     let is_named = |container: &&Container| container.name == start.container;
     let init = pod.init_containers.iter().find(is_named);
     let container = init.or_else(|| pod.containers.iter().find(is_named))?;
-    let ContainerState::Running { since: Some(since) } = container.state else { return None };
+    let ContainerState::Running { since: Some(since) } = container.state else {
+        return None;
+    };
     let end = container.last_end.as_ref()?;
-    let lasted = end.at?.duration_since(end.started?).as_secs().min(LONGEST_MEASURE);
-    if scene.standing(ordinal) == Standing::Up || scene.seen.taken.duration_since(since).as_secs() > lasted + MARGIN {
+    let lasted = end
+        .at?
+        .duration_since(end.started?)
+        .as_secs()
+        .min(LONGEST_MEASURE);
+    if scene.standing(ordinal) == Standing::Up
+        || scene.seen.taken.duration_since(since).as_secs() > lasted + MARGIN
+    {
         return None;
     }
-    let rule = if init.is_some() { &kubernetes::INIT_FAILING } else { &kubernetes::CRASH_LOOP };
-    let logs = format!("logs {} -c {} --previous --tail=50", start.pod, start.container);
+    let rule = if init.is_some() {
+        &kubernetes::INIT_FAILING
+    } else {
+        &kubernetes::CRASH_LOOP
+    };
+    let logs = format!(
+        "logs {} -c {} --previous --tail=50",
+        start.pod, start.container
+    );
     let mut finding = Finding::new(rule, "").about([&start.pod]).kubectl(&logs);
     explain(scene, &mut finding, start, failure);
     Some(finding)
@@ -63,20 +89,31 @@ fn between_two_ends(scene: &Scene, start: &FailedStart, failure: &StartFailure) 
 
 /// Whether the next start fails in the same way unless the cause is removed.
 const fn lasts(cause: Cause) -> bool {
-    !matches!(cause, Cause::NoPrimaryComponent | Cause::PeersNotResolved | Cause::DataInUse | Cause::PortInUse)
+    !matches!(
+        cause,
+        Cause::NoPrimaryComponent | Cause::PeersNotResolved | Cause::DataInUse | Cause::PortInUse
+    )
 }
 
 /// Makes the error in the log the reason of the finding.
 fn explain(scene: &Scene, finding: &mut Finding, start: &FailedStart, failure: &StartFailure) {
     let subject = if finding.rule.code == kubernetes::INIT_FAILING.code {
-        format!("{} does not start because its init container {} fails", start.pod, start.container)
+        format!(
+            "{} does not start because its init container {} fails",
+            start.pod, start.container
+        )
     } else {
         format!("{} does not start", start.pod)
     };
     give_reason(finding, &subject, start, failure);
-    if matches!(failure.cause, Some(Cause::NoPrimaryComponent | Cause::BootstrapRefused)) {
+    if matches!(
+        failure.cause,
+        Some(Cause::NoPrimaryComponent | Cause::BootstrapRefused)
+    ) {
         let recover = ["galera", "recover", &scene.seen.target.name].map(str::to_owned);
-        finding.next.insert(0, NextCommand::Plugin(recover.to_vec()));
+        finding
+            .next
+            .insert(0, NextCommand::Plugin(recover.to_vec()));
     }
 }
 
@@ -91,12 +128,21 @@ fn give_reason(finding: &mut Finding, subject: &str, start: &FailedStart, failur
     match told {
         Some(StartReport { rule, what, action }) => {
             finding.summary = format!("{subject}: {}. {action}", what.replace("LINE", line));
-            finding.next.insert(0, NextCommand::Plugin(vec!["explain".to_owned(), rule.code.to_owned()]));
+            finding.next.insert(
+                0,
+                NextCommand::Plugin(vec!["explain".to_owned(), rule.code.to_owned()]),
+            );
         }
         None => finding.summary = format!("{subject}. The last error in its log: {line}"),
     }
-    finding.evidence.push(Evidence { source, value: line.clone() });
-    finding.reason = Some(Reason { rule: told.map(|told| told.rule), line: line.clone() });
+    finding.evidence.push(Evidence {
+        source,
+        value: line.clone(),
+    });
+    finding.reason = Some(Reason {
+        rule: told.map(|told| told.rule),
+        line: line.clone(),
+    });
 }
 
 /// A Job of mariadb-operator that does not succeed.
@@ -104,7 +150,10 @@ fn of_job(job: &str, start: &FailedStart) -> Finding {
     let subject = format!("Job {job} of mariadb-operator fails");
     let mut finding = Finding::new(&rule::JOB_FAILS, &subject)
         .seen(format!("pod of job/{job}"), &start.pod)
-        .kubectl(&format!("logs {} -c {} --tail=50", start.pod, start.container));
+        .kubectl(&format!(
+            "logs {} -c {} --tail=50",
+            start.pod, start.container
+        ));
     if let Ok(Some(failure)) = start.failure.known() {
         give_reason(&mut finding, &subject, start, failure);
     }
@@ -142,12 +191,16 @@ const fn told(cause: Cause) -> StartReport {
             "no permission to write its data directory (LINE)",
             "Set securityContext.fsGroup to the group of the server's user (999 in the official image)",
         ),
-        Cause::UnknownSetting => {
-            (&rule::UNKNOWN_SETTING, "LINE", "Correct or remove this setting, or use a server version that supports it")
-        }
-        Cause::ConfigUnreadable => {
-            (&rule::CONFIG_UNREADABLE, "it cannot read its configuration (LINE)", "Correct the option file or its mount")
-        }
+        Cause::UnknownSetting => (
+            &rule::UNKNOWN_SETTING,
+            "LINE",
+            "Correct or remove this setting, or use a server version that supports it",
+        ),
+        Cause::ConfigUnreadable => (
+            &rule::CONFIG_UNREADABLE,
+            "it cannot read its configuration (LINE)",
+            "Correct the option file or its mount",
+        ),
         Cause::NoRootPassword => (
             &rule::NO_ROOT_PASSWORD,
             "the data directory is empty and no root password is set",
@@ -163,16 +216,26 @@ const fn told(cause: Cause) -> StartReport {
             "the node cannot execute its program (LINE)",
             "Use an image for the CPU architecture of the node",
         ),
-        Cause::DiskFull => (&rule::DISK_FULL, "its volume is full", "Expand the PersistentVolumeClaim"),
+        Cause::DiskFull => (
+            &rule::DISK_FULL,
+            "its volume is full",
+            "Expand the PersistentVolumeClaim",
+        ),
         Cause::DataInUse => (
             &rule::DATA_IN_USE,
             "another server uses the same data directory",
             "Find the other pod that mounts this volume; do not remove the lock",
         ),
-        Cause::PortInUse => (&rule::PORT_IN_USE, "its port is in use by another process", "Stop that process or change the port"),
-        Cause::NoMemory => {
-            (&rule::NO_MEMORY, "not enough memory for its buffer pool", "Lower innodb_buffer_pool_size or raise the memory limit")
-        }
+        Cause::PortInUse => (
+            &rule::PORT_IN_USE,
+            "its port is in use by another process",
+            "Stop that process or change the port",
+        ),
+        Cause::NoMemory => (
+            &rule::NO_MEMORY,
+            "not enough memory for its buffer pool",
+            "Lower innodb_buffer_pool_size or raise the memory limit",
+        ),
         Cause::LibraryMissing => (
             &rule::LIBRARY_MISSING,
             "a plugin or the Galera provider cannot be loaded (LINE)",
@@ -214,9 +277,11 @@ const fn told(cause: Cause) -> StartReport {
             "the donor rejects the login of the SST account",
             "Correct wsrep_sst_auth, or create that account on a running member",
         ),
-        Cause::TransferFailed => {
-            (&rule::TRANSFER_FAILED, "the state transfer (SST) to it failed (LINE)", "The log of the donor may have the reason")
-        }
+        Cause::TransferFailed => (
+            &rule::TRANSFER_FAILED,
+            "the state transfer (SST) to it failed (LINE)",
+            "The log of the donor may have the reason",
+        ),
         Cause::NoPrimaryComponent => (
             &rule::NO_PRIMARY_COMPONENT,
             "it found no primary component to join",

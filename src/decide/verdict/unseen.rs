@@ -18,13 +18,18 @@ pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
         .filter(|ordinal| !is_explained(scene, **ordinal))
         .filter_map(|ordinal| match scene.standing(*ordinal) {
             Standing::Unseen(why) => Some((rule_of(why), *ordinal, why)),
-            _ => scene.files_gap(*ordinal).map(|why| (&rule::FILES_UNREADABLE, *ordinal, why)),
+            _ => scene
+                .files_gap(*ordinal)
+                .map(|why| (&rule::FILES_UNREADABLE, *ordinal, why)),
         })
         .collect();
     let mut found = Vec::new();
     for (rule, says) in SAYS {
-        let pods: Vec<(Ordinal, &Why)> =
-            causes.iter().filter(|(of, _, _)| of.code == rule.code).map(|(_, ordinal, why)| (*ordinal, *why)).collect();
+        let pods: Vec<(Ordinal, &Why)> = causes
+            .iter()
+            .filter(|(of, _, _)| of.code == rule.code)
+            .map(|(_, ordinal, why)| (*ordinal, *why))
+            .collect();
         if !pods.is_empty() {
             found.push(finding(scene, rule, says, &pods));
         }
@@ -64,13 +69,28 @@ const SAYS: &[(&Rule, &str)] = &[
     (&rule::POD_UNRESPONSIVE, "PODS did not respond: WHY"),
     (&rule::EXEC_FORBIDDEN, "PODS could not be queried: WHY"),
     (&rule::WRONG_PASSWORD, "PODS could not be queried: WHY"),
-    (&rule::NO_PASSWORD, "the container of PODS has no root password"),
-    (&rule::NO_CLIENT, "the container of PODS has no MariaDB client"),
+    (
+        &rule::NO_PASSWORD,
+        "the container of PODS has no root password",
+    ),
+    (
+        &rule::NO_CLIENT,
+        "the container of PODS has no MariaDB client",
+    ),
     (&rule::NO_SOCKET, "no server socket was found in PODS"),
-    (&rule::TOO_MANY_CONNECTIONS, "PODS could not be queried: WHY"),
-    (&rule::TLS_DISAGREES, "the client in PODS cannot connect to its server because of TLS"),
+    (
+        &rule::TOO_MANY_CONNECTIONS,
+        "PODS could not be queried: WHY",
+    ),
+    (
+        &rule::TLS_DISAGREES,
+        "the client in PODS cannot connect to its server because of TLS",
+    ),
     (&rule::SQL_FAILED, "PODS could not be queried: WHY"),
-    (&rule::FILES_UNREADABLE, "the files of PODS could not be read: WHY"),
+    (
+        &rule::FILES_UNREADABLE,
+        "the files of PODS could not be read: WHY",
+    ),
     (&rule::NOT_ASKED, "the servers of PODS were not queried"),
 ];
 
@@ -79,11 +99,21 @@ const GRANTS: &str = "CREATE USER mysql@localhost IDENTIFIED VIA unix_socket; GR
                       GRANT SELECT ON mysql.* TO mysql@localhost";
 
 /// Rules whose cause may be in the events and the log of the pod.
-const LOGS_TELL: &[&str] = &[rule::POD_UNRESPONSIVE.code, rule::NO_SOCKET.code, rule::SQL_FAILED.code];
+const LOGS_TELL: &[&str] = &[
+    rule::POD_UNRESPONSIVE.code,
+    rule::NO_SOCKET.code,
+    rule::SQL_FAILED.code,
+];
 
 fn finding(scene: &Scene, rule: &'static Rule, says: &str, pods: &[(Ordinal, &Why)]) -> Finding {
-    let names: Vec<String> = pods.iter().map(|(ordinal, _)| scene.pod_name(*ordinal)).collect();
-    let why = pods.first().map(|(_, why)| why.to_string()).unwrap_or_default();
+    let names: Vec<String> = pods
+        .iter()
+        .map(|(ordinal, _)| scene.pod_name(*ordinal))
+        .collect();
+    let why = pods
+        .first()
+        .map(|(_, why)| why.to_string())
+        .unwrap_or_default();
     let summary = says.replace("PODS", &list(&names)).replace("WHY", &why);
     let mut finding = Finding::new(rule, summary);
     for (ordinal, why) in pods {
@@ -92,10 +122,18 @@ fn finding(scene: &Scene, rule: &'static Rule, says: &str, pods: &[(Ordinal, &Wh
     if rule.code == rule::EXEC_FORBIDDEN.code {
         finding = finding.kubectl("auth can-i get pods --subresource=exec");
     } else if rule.code == rule::NO_PASSWORD.code {
-        finding = finding.seen("SQL that allows the container's user to log in without a password", GRANTS);
-        finding = finding.plugin(&format!("status {} --password-from secret/NAME:KEY", scene.seen.target.name));
+        finding = finding.seen(
+            "SQL that allows the container's user to log in without a password",
+            GRANTS,
+        );
+        finding = finding.plugin(&format!(
+            "status {} --password-from secret/NAME:KEY",
+            scene.seen.target.name
+        ));
     } else if let (true, Some(name)) = (LOGS_TELL.contains(&rule.code), names.first()) {
-        finding = finding.kubectl(&format!("describe pod {name}")).kubectl(&format!("logs {name} --tail=50"));
+        finding = finding
+            .kubectl(&format!("describe pod {name}"))
+            .kubectl(&format!("logs {name} --tail=50"));
     }
     finding.about(names)
 }

@@ -40,19 +40,38 @@ const USUAL: [&str; 6] = ["data", "storage", "mysql", "mariadb", "datadir", "db"
 /// Which cluster a PVC belongs to. `sets`: the StatefulSets that run MariaDB; `all`: the names of all StatefulSets of the namespace, if
 /// they are known. `None`: nothing shows that it belongs or belonged to MariaDB.
 #[must_use]
-pub fn belongs(claim: &Volume, sets: &[&StatefulSet], all: Option<&BTreeSet<String>>) -> Option<Belongs> {
-    if let Some(found) = sets.iter().find_map(|set| by_template(claim, set).or_else(|| by_pod_template(claim, set))) {
+pub fn belongs(
+    claim: &Volume,
+    sets: &[&StatefulSet],
+    all: Option<&BTreeSet<String>>,
+) -> Option<Belongs> {
+    if let Some(found) = sets
+        .iter()
+        .find_map(|set| by_template(claim, set).or_else(|| by_pod_template(claim, set)))
+    {
         return Some(found);
     }
     let (rest, digits) = claim.name.rsplit_once('-')?;
-    let number: u32 = digits.parse().ok().filter(|number: &u32| number.to_string() == digits)?;
+    let number: u32 = digits
+        .parse()
+        .ok()
+        .filter(|number: &u32| number.to_string() == digits)?;
     let gone = |template: &str, by: By| {
-        let set = rest.strip_prefix(template)?.strip_prefix('-').filter(|set| !set.is_empty())?;
-        Some(Belongs { set: set.to_owned(), ordinal: Ordinal(number), by })
+        let set = rest
+            .strip_prefix(template)?
+            .strip_prefix('-')
+            .filter(|set| !set.is_empty())?;
+        Some(Belongs {
+            set: set.to_owned(),
+            ordinal: Ordinal(number),
+            by,
+        })
     };
     let labelled = |key: &str, value: &str| By::Label(format!("label {key}={value}"));
     if let Some(role) = claim.labels.get(OPERATOR) {
-        return ["storage", "galera"].into_iter().find_map(|template| gone(template, labelled(OPERATOR, role)));
+        return ["storage", "galera"]
+            .into_iter()
+            .find_map(|template| gone(template, labelled(OPERATOR, role)));
     }
     match claim.labels.get(APPLICATION) {
         Some(name) if BITNAMI.contains(&name.as_str()) => {
@@ -64,17 +83,32 @@ pub fn belongs(claim: &Volume, sets: &[&StatefulSet], all: Option<&BTreeSet<Stri
     }
     // Without a list of all StatefulSets, it may belong to an existing one that runs another application.
     let all = all?;
-    USUAL.into_iter().find_map(|template| gone(template, By::Name)).filter(|found| !all.contains(&found.set))
+    USUAL
+        .into_iter()
+        .find_map(|template| gone(template, By::Name))
+        .filter(|found| !all.contains(&found.set))
 }
 
 fn by_pod_template(claim: &Volume, set: &StatefulSet) -> Option<Belongs> {
-    let (volume, _) = set.layout.named_claims.iter().find(|(_, name)| **name == claim.name)?;
-    Some(Belongs { set: set.name.clone(), ordinal: Ordinal(set.start), by: By::PodTemplate(volume.clone()) })
+    let (volume, _) = set
+        .layout
+        .named_claims
+        .iter()
+        .find(|(_, name)| **name == claim.name)?;
+    Some(Belongs {
+        set: set.name.clone(),
+        ordinal: Ordinal(set.start),
+        by: By::PodTemplate(volume.clone()),
+    })
 }
 
 fn by_template(claim: &Volume, set: &StatefulSet) -> Option<Belongs> {
     let ordinal = set.ordinal_of_claim(&claim.name)?;
     let end = format!("-{}", ordinal.pod(&set.name));
     let template = claim.name.strip_suffix(&end)?.to_owned();
-    Some(Belongs { set: set.name.clone(), ordinal, by: By::Template(template) })
+    Some(Belongs {
+        set: set.name.clone(),
+        ordinal,
+        by: By::Template(template),
+    })
 }

@@ -32,7 +32,11 @@ pub struct Growth {
 }
 
 /// The PVCs with the data of each member.
-fn wanted<'a>(seen: &Snapshot, volumes: &'a [Volume], template: &str) -> Vec<(Ordinal, String, Option<&'a Volume>)> {
+fn wanted<'a>(
+    seen: &Snapshot,
+    volumes: &'a [Volume],
+    template: &str,
+) -> Vec<(Ordinal, String, Option<&'a Volume>)> {
     let set = &seen.objects.stateful_set;
     set.wanted()
         .map(|ordinal| {
@@ -71,25 +75,44 @@ pub fn expansion(
         }
     }
     if all.is_empty() && unfit.is_empty() {
-        unfit.push((name.clone(), "it is scaled to 0, so that none of its volumes is in use".to_owned()));
+        unfit.push((
+            name.clone(),
+            "it is scaled to 0, so that none of its volumes is in use".to_owned(),
+        ));
     }
     if let Some((first, _)) = unfit.first() {
         let summary = format!("PVC {first} cannot be expanded now, so none is expanded");
         let because = unfit.iter().map(|(name, why)| format!("{name}: {why}"));
         let refusal = Refusal::new(&CLAIM_UNFIT, summary).because(because);
-        return Ok(Expansion::Refuse(refusal.plugin(&format!("pvc list {name}"))));
+        return Ok(Expansion::Refuse(
+            refusal.plugin(&format!("pvc list {name}")),
+        ));
     }
-    let larger: Vec<_> = all.iter().filter(|(_, _, now)| now.bytes > size.bytes).collect();
+    let larger: Vec<_> = all
+        .iter()
+        .filter(|(_, _, now)| now.bytes > size.bytes)
+        .collect();
     if let Some((_, first, now)) = larger.first() {
-        let summary = format!("{size} is less than {} requests now: a volume cannot shrink", first.name);
-        let because = larger.iter().map(|(_, volume, now)| format!("requests.storage of {}: {now}", volume.name));
+        let summary = format!(
+            "{size} is less than {} requests now: a volume cannot shrink",
+            first.name
+        );
+        let because = larger
+            .iter()
+            .map(|(_, volume, now)| format!("requests.storage of {}: {now}", volume.name));
         let refusal = Refusal::new(&NEVER_SHRINKS, summary).because(because);
-        return Ok(Expansion::Refuse(refusal.plugin(&format!("pvc expand {name} --size {now}"))));
+        return Ok(Expansion::Refuse(
+            refusal.plugin(&format!("pvc expand {name} --size {now}")),
+        ));
     }
     let grow: Vec<Growth> = all
         .iter()
         .filter(|(_, volume, now)| now.bytes < size.bytes || !has(volume, size))
-        .map(|(ordinal, volume, now)| Growth { ordinal: *ordinal, volume: (*volume).clone(), asked: now.bytes == size.bytes })
+        .map(|(ordinal, volume, now)| Growth {
+            ordinal: *ordinal,
+            volume: (*volume).clone(),
+            asked: now.bytes == size.bytes,
+        })
         .collect();
     if grow.is_empty() {
         return Ok(Expansion::Nothing);
@@ -107,10 +130,13 @@ fn not_of_the_set(seen: &Snapshot, size: &Quantity) -> Refusal {
         let summary = format!("the data of {name} is not on a PVC: there is nothing to expand");
         return Refusal::new(&rules::NO_CLAIM, summary);
     };
-    let summary =
-        format!("the StatefulSet {name} has no volumeClaimTemplates: its pods mount the PVC {claim}, which you expand yourself");
-    let larger = format!("{{\"spec\":{{\"resources\":{{\"requests\":{{\"storage\":\"{size}\"}}}}}}}}");
-    Refusal::new(&CLAIM_UNFIT, summary).kubectl(&format!("patch pvc {claim} --type=merge -p {larger}"))
+    let summary = format!(
+        "the StatefulSet {name} has no volumeClaimTemplates: its pods mount the PVC {claim}, which you expand yourself"
+    );
+    let larger =
+        format!("{{\"spec\":{{\"resources\":{{\"requests\":{{\"storage\":\"{size}\"}}}}}}}}");
+    Refusal::new(&CLAIM_UNFIT, summary)
+        .kubectl(&format!("patch pvc {claim} --type=merge -p {larger}"))
 }
 
 /// Another owner that sets the size.
@@ -118,50 +144,79 @@ fn of_the_set(seen: &Snapshot, size: &Quantity) -> Option<Refusal> {
     let set = &seen.objects.stateful_set;
     let name = &set.name;
     if set.deletion.is_some() {
-        return Some(Refusal::new(&rules::GOING, format!("the StatefulSet {name} is being deleted")));
+        return Some(Refusal::new(
+            &rules::GOING,
+            format!("the StatefulSet {name} is being deleted"),
+        ));
     }
     refusals::expansion(seen, size)
 }
 
 fn obstacle(volume: &Volume) -> Option<String> {
     if let Some(at) = volume.deletion {
-        return Some(format!("it is being deleted (metadata.deletionTimestamp: {at})"));
+        return Some(format!(
+            "it is being deleted (metadata.deletionTimestamp: {at})"
+        ));
     }
     if volume.phase != "Bound" {
         return Some(format!("it has no volume (status.phase: {})", volume.phase));
     }
     if let Some(status) = volume.cannot_grow() {
-        return Some(format!("an earlier expansion failed (status.allocatedResourceStatuses: {status})"));
+        return Some(format!(
+            "an earlier expansion failed (status.allocatedResourceStatuses: {status})"
+        ));
     }
-    volume.class.is_none().then(|| "it has no storage class, so it cannot be expanded".to_owned())
+    volume
+        .class
+        .is_none()
+        .then(|| "it has no storage class, so it cannot be expanded".to_owned())
 }
 
 fn requested(volume: &Volume) -> Result<Quantity, Why> {
     let text = volume.requested.as_deref().unwrap_or_default();
-    text.parse().map_err(|why| Why::Failed(format!("the requested size of {} cannot be read: {why}", volume.name)))
+    text.parse().map_err(|why| {
+        Why::Failed(format!(
+            "the requested size of {} cannot be read: {why}",
+            volume.name
+        ))
+    })
 }
 
 /// Whether Kubernetes reports that the volume and its file system have this size.
 #[must_use]
 pub fn has(volume: &Volume, size: &Quantity) -> bool {
-    let capacity = volume.capacity.as_deref().and_then(|text| text.parse::<Quantity>().ok());
+    let capacity = volume
+        .capacity
+        .as_deref()
+        .and_then(|text| text.parse::<Quantity>().ok());
     !volume.grows() && capacity.is_some_and(|capacity| capacity.bytes >= size.bytes)
 }
 
 /// A storage class that does not allow expansion.
-fn cannot(grow: &[Growth], classes: &[(&str, Fact<Option<StorageClass>>)]) -> Result<Option<Refusal>, Why> {
+fn cannot(
+    grow: &[Growth],
+    classes: &[(&str, Fact<Option<StorageClass>>)],
+) -> Result<Option<Refusal>, Why> {
     for growth in grow {
         let class = growth.volume.class.as_deref().unwrap_or_default();
-        let found =
-            classes.iter().find(|(name, _)| *name == class).map_or(&Fact::Unknown(Why::NotAsked), |(_, found)| found).clone();
+        let found = classes
+            .iter()
+            .find(|(name, _)| *name == class)
+            .map_or(&Fact::Unknown(Why::NotAsked), |(_, found)| found)
+            .clone();
         let because = match found.known().map_err(Clone::clone)? {
             Some(class) if class.expands => continue,
             Some(_) => format!("allowVolumeExpansion of StorageClass {class}: not true"),
             None => format!("StorageClass {class}: not found"),
         };
-        let summary = format!("the storage class {class} of {} does not allow expansion", growth.volume.name);
+        let summary = format!(
+            "the storage class {class} of {} does not allow expansion",
+            growth.volume.name
+        );
         let refusal = Refusal::new(&CLASS_EXPANDS_NOT, summary).because([because]);
-        return Ok(Some(refusal.kubectl(&format!("get storageclass {class} -o yaml"))));
+        return Ok(Some(
+            refusal.kubectl(&format!("get storageclass {class} -o yaml")),
+        ));
     }
     Ok(None)
 }

@@ -72,18 +72,40 @@ pub enum VolumeVerdict {
 /// The PVCs of all clusters, also of those that no longer exist, by their names and labels.
 #[must_use]
 pub fn entries(seen: &NamespaceVolumes<'_>, only: Option<&str>) -> Vec<Entry> {
-    let sets: Vec<&StatefulSet> = seen.clusters.iter().map(|cluster| &cluster.objects.stateful_set).collect();
+    let sets: Vec<&StatefulSet> = seen
+        .clusters
+        .iter()
+        .map(|cluster| &cluster.objects.stateful_set)
+        .collect();
     let all = seen.sets.known().ok();
-    let judged: BTreeMap<&str, LeftoverAssessment> =
-        seen.clusters.iter().map(|cluster| (cluster.target.name.as_str(), LeftoverAssessment::of(cluster, seen))).collect();
+    let judged: BTreeMap<&str, LeftoverAssessment> = seen
+        .clusters
+        .iter()
+        .map(|cluster| {
+            (
+                cluster.target.name.as_str(),
+                LeftoverAssessment::of(cluster, seen),
+            )
+        })
+        .collect();
     let entry = |volume: &Volume| {
-        let belongs = belongs(volume, &sets, all).filter(|found| only.is_none_or(|only| only == found.set))?;
-        let cluster = seen.clusters.iter().find(|cluster| cluster.target.name == belongs.set);
+        let belongs = belongs(volume, &sets, all)
+            .filter(|found| only.is_none_or(|only| only == found.set))?;
+        let cluster = seen
+            .clusters
+            .iter()
+            .find(|cluster| cluster.target.name == belongs.set);
         Some(of(volume, belongs, cluster, seen, &judged))
     };
     let mut entries: Vec<Entry> = seen.volumes.iter().filter_map(entry).collect();
     entries.sort_by(|a, b| {
-        let place = |entry: &Entry| (entry.belongs.set.clone(), entry.belongs.ordinal, entry.volume.name.clone());
+        let place = |entry: &Entry| {
+            (
+                entry.belongs.set.clone(),
+                entry.belongs.ordinal,
+                entry.volume.name.clone(),
+            )
+        };
         place(a).cmp(&place(b))
     });
     entries
@@ -103,15 +125,25 @@ impl LeftoverAssessment {
                 left.files = files.clone();
             }
         }
-        Self { survivors: survivors(cluster), leftovers }
+        Self {
+            survivors: survivors(cluster),
+            leftovers,
+        }
     }
 
     fn verdict(&self, volume: &Volume) -> VolumeVerdict {
         let of = |left: &&Leftover| left.claims.iter().any(|claim| claim.uid == volume.uid);
-        let Some(left) = self.leftovers.iter().find(of) else { return VolumeVerdict::Wanted };
+        let Some(left) = self.leftovers.iter().find(of) else {
+            return VolumeVerdict::Wanted;
+        };
         let members = match &self.survivors {
             Ok(members) => members,
-            Err(why) => return VolumeVerdict::Keep(format!("the cluster is not healthy: {}", why.join("; "))),
+            Err(why) => {
+                return VolumeVerdict::Keep(format!(
+                    "the cluster is not healthy: {}",
+                    why.join("; ")
+                ));
+            }
         };
         match fate(left, apart(&self.leftovers, members), members, &[]) {
             _ if left.files == Fact::Unknown(Why::NotAsked) && left.is_unused() => {
@@ -130,28 +162,39 @@ fn of(
     seen: &NamespaceVolumes<'_>,
     judged: &BTreeMap<&str, LeftoverAssessment>,
 ) -> Entry {
-    let mounted_by = seen.mounts.clone().map(|mounts| mounts.get(&volume.name).cloned().unwrap_or_default());
+    let mounted_by = seen
+        .mounts
+        .clone()
+        .map(|mounts| mounts.get(&volume.name).cloned().unwrap_or_default());
     let member = cluster.and_then(|cluster| cluster.members.get(&belongs.ordinal));
     let replicas = cluster.map_or(0, |cluster| cluster.objects.stateful_set.replicas);
     let wanted = cluster.is_some_and(|cluster| cluster.objects.stateful_set.wants(belongs.ordinal));
     let holds_data = match (&belongs.by, cluster.and_then(data_template)) {
         (By::Template(template), Some(data)) => template == data,
         // If a server reported its data directory, that is on none of them.
-        (By::Template(_), None) => {
-            cluster.is_none_or(|cluster| cluster.members.values().all(|member| member.files.known().is_err()))
-        }
+        (By::Template(_), None) => cluster.is_none_or(|cluster| {
+            cluster
+                .members
+                .values()
+                .all(|member| member.files.known().is_err())
+        }),
         (By::PodTemplate(volume), _) => cluster.and_then(data_volume) == Some(volume.as_str()),
         _ => true,
     };
     let is_mounted = mounted_by.known().map_or_else(
-        |_| member.and_then(|member| member.pod.as_ref()).is_some_and(|pod| pod.claims.contains(&volume.name)),
+        |_| {
+            member
+                .and_then(|member| member.pod.as_ref())
+                .is_some_and(|pod| pod.claims.contains(&volume.name))
+        },
         |pods| !pods.is_empty(),
     );
     let verdict = match (&belongs.by, judged.get(belongs.set.as_str())) {
         _ if volume.deletion.is_some() => VolumeVerdict::Going(rescue(volume, seen.reclaim)),
-        (By::PodTemplate(_), _) if replicas == 0 => {
-            VolumeVerdict::Keep(format!("{} mounts it when it is scaled up again: its data may exist nowhere else", belongs.set))
-        }
+        (By::PodTemplate(_), _) if replicas == 0 => VolumeVerdict::Keep(format!(
+            "{} mounts it when it is scaled up again: its data may exist nowhere else",
+            belongs.set
+        )),
         (By::Template(_) | By::PodTemplate(_), _) if wanted => {
             if is_mounted {
                 VolumeVerdict::InUse
@@ -161,18 +204,23 @@ fn of(
         }
         (By::Template(_), Some(judged)) => judged.verdict(volume),
         _ if is_mounted => VolumeVerdict::InUse,
-        (By::Label(label), _) => {
-            VolumeVerdict::Keep(format!("no StatefulSet uses it now, so there is no member to compare it with ({label})"))
-        }
+        (By::Label(label), _) => VolumeVerdict::Keep(format!(
+            "no StatefulSet uses it now, so there is no member to compare it with ({label})"
+        )),
         _ => VolumeVerdict::Keep(format!(
             "only its name suggests a former StatefulSet {}; it may belong to another application",
             belongs.set
         )),
     };
     let reclaim = volume.reclaim_policy(seen.reclaim);
-    let files = seen.inspected.get(&belongs.ordinal.pod(&belongs.set)).or(member.map(|member| &member.files));
+    let files = seen
+        .inspected
+        .get(&belongs.ordinal.pod(&belongs.set))
+        .or(member.map(|member| &member.files));
     let used = match files {
-        _ if !holds_data => Fact::Unknown(Why::Failed("it does not contain the data directory".to_owned())),
+        _ if !holds_data => Fact::Unknown(Why::Failed(
+            "it does not contain the data directory".to_owned(),
+        )),
         Some(files) => match files.known() {
             Ok(files) => used(files, volume).into(),
             Err(why) => Fact::Unknown(why.clone()),
@@ -181,15 +229,29 @@ fn of(
     };
     let stands = match &belongs.by {
         _ if !holds_data => Stands::NoData,
-        By::PodTemplate(_) if replicas > 1 => Stands::Unknown(Why::Failed(format!("{replicas} pods have their data on it"))),
+        By::PodTemplate(_) if replicas > 1 => Stands::Unknown(Why::Failed(format!(
+            "{replicas} pods have their data on it"
+        ))),
         _ => stands(member, files),
     };
-    Entry { namespace: seen.namespace.to_owned(), volume: volume.clone(), belongs, mounted_by, used, stands, reclaim, verdict }
+    Entry {
+        namespace: seen.namespace.to_owned(),
+        volume: volume.clone(),
+        belongs,
+        mounted_by,
+        used,
+        stands,
+        reclaim,
+        verdict,
+    }
 }
 
 /// A volume may be a folder of a larger file system (local-path, `hostPath`, NFS), whose size is not that of the volume.
 fn used(files: &Disk, volume: &Volume) -> Result<u64, Why> {
-    let capacity = volume.capacity.as_ref().and_then(|capacity| capacity.parse::<Quantity>().ok());
+    let capacity = volume
+        .capacity
+        .as_ref()
+        .and_then(|capacity| capacity.parse::<Quantity>().ok());
     if capacity.is_none_or(|capacity| u128::from(files.space.total) <= capacity.bytes * 11 / 10) {
         return Ok(files.space.used);
     }
@@ -202,7 +264,11 @@ fn used(files: &Disk, volume: &Volume) -> Result<u64, Why> {
 /// A PVC that is marked for deletion cannot be kept. Its volume stays if it is retained.
 fn rescue(volume: &Volume, reclaim: &Fact<BTreeMap<String, String>>) -> Option<String> {
     let name = volume.volume.as_ref()?;
-    let policy = reclaim.known().ok()?.get(name).filter(|policy| *policy == "Delete")?;
+    let policy = reclaim
+        .known()
+        .ok()?
+        .get(name)
+        .filter(|policy| *policy == "Delete")?;
     let retain = r#"'{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#;
     Some(format!(
         "its data is deleted with it (reclaim policy {policy}). To keep the data, run `kubectl patch pv {name} -p {retain}` now"
@@ -211,11 +277,22 @@ fn rescue(volume: &Volume, reclaim: &Fact<BTreeMap<String, String>>) -> Option<S
 
 /// By the server or, if it does not run, by its files.
 fn stands(member: Option<&Member>, files: Option<&Fact<Disk>>) -> Stands {
-    let Some(files) = files else { return Stands::Unknown(Why::NotAsked) };
+    let Some(files) = files else {
+        return Stands::Unknown(Why::NotAsked);
+    };
     if let Some(Ok(server)) = member.map(|member| member.server.known()) {
-        return match server.galera.as_ref().map(|galera| (&galera.status, galera.status.last_committed)) {
-            Some((status, Some(seqno))) => Stands::Galera { uuid: status.local_state_uuid, seqno },
-            Some((_, None)) => Stands::Unknown(Why::Failed("the server does not report its last commit".to_owned())),
+        return match server
+            .galera
+            .as_ref()
+            .map(|galera| (&galera.status, galera.status.last_committed))
+        {
+            Some((status, Some(seqno))) => Stands::Galera {
+                uuid: status.local_state_uuid,
+                seqno,
+            },
+            Some((_, None)) => Stands::Unknown(Why::Failed(
+                "the server does not report its last commit".to_owned(),
+            )),
             None => Stands::Gtid(server.gtid.current_pos.to_string()),
         };
     }

@@ -82,7 +82,12 @@ fn told() -> impl Strategy<Value = FileEvidence> {
 fn worlds() -> impl Strategy<Value = World> {
     let truth = (histories(), 0..40_u64).prop_map(|(history, reached)| Truth { history, reached });
     // Its data, its files, whether a pod mounts it, whether marks of a state transfer exist.
-    let volume = (proptest::option::weighted(0.9, truth), told(), proptest::bool::weighted(0.1), proptest::bool::weighted(0.2));
+    let volume = (
+        proptest::option::weighted(0.9, truth),
+        told(),
+        proptest::bool::weighted(0.1),
+        proptest::bool::weighted(0.2),
+    );
     (
         histories(),
         proptest::collection::vec(0..40_u64, 1..5),
@@ -90,17 +95,38 @@ fn worlds() -> impl Strategy<Value = World> {
         proptest::collection::vec(volume, 0..5),
         proptest::collection::vec(proptest::bool::weighted(0.3), 5),
     )
-        .prop_map(|(history, members, galera, volumes, accepted)| World { history, members, galera, volumes, accepted })
+        .prop_map(|(history, members, galera, volumes, accepted)| World {
+            history,
+            members,
+            galera,
+            volumes,
+            accepted,
+        })
 }
 
 fn files(truth: Option<Truth>, told: FileEvidence, marked: bool) -> Fact<Disk> {
     let Some(truth) = truth else {
-        return Fact::Known(Disk { empty: true, initialised: false, process: ServerProcess::None, ..disk(None) });
+        return Fact::Known(Disk {
+            empty: true,
+            initialised: false,
+            process: ServerProcess::None,
+            ..disk(None)
+        });
     };
     let state = |uuid: Uuid, seqno: Option<u64>| {
-        StateFile::Parsed(Grastate { version: None, uuid, seqno, safe_to_bootstrap: Some(false) })
+        StateFile::Parsed(Grastate {
+            version: None,
+            uuid,
+            seqno,
+            safe_to_bootstrap: Some(false),
+        })
     };
-    let last = Grastate { version: None, uuid: truth.history, seqno: Some(truth.reached), safe_to_bootstrap: Some(true) };
+    let last = Grastate {
+        version: None,
+        uuid: truth.history,
+        seqno: Some(truth.reached),
+        safe_to_bootstrap: Some(true),
+    };
     let last = StateFile::Parsed(last);
     let view = Gvwstate {
         my_uuid: Uuid::from_u128(9),
@@ -114,19 +140,42 @@ fn files(truth: Option<Truth>, told: FileEvidence, marked: bool) -> Fact<Disk> {
         FileEvidence::Clean => (state(truth.history, Some(truth.reached)), StateFile::Absent),
         FileEvidence::Last => (last, StateFile::Absent),
         FileEvidence::Killed => (state(truth.history, None), view),
-        FileEvidence::Paused { behind } => (state(truth.history, Some(truth.reached.saturating_sub(behind))), view),
+        FileEvidence::Paused { behind } => (
+            state(truth.history, Some(truth.reached.saturating_sub(behind))),
+            view,
+        ),
         FileEvidence::Zeroed => (state(Uuid::nil(), None), StateFile::Absent),
         FileEvidence::Cut => (StateFile::Empty, StateFile::Absent),
         FileEvidence::NoFile => (StateFile::Absent, StateFile::Absent),
-        FileEvidence::Unreadable => {
-            (StateFile::Malformed { text: "?".to_owned(), problem: "it has no `uuid:` line".to_owned() }, StateFile::Absent)
-        }
+        FileEvidence::Unreadable => (
+            StateFile::Malformed {
+                text: "?".to_owned(),
+                problem: "it has no `uuid:` line".to_owned(),
+            },
+            StateFile::Absent,
+        ),
         FileEvidence::Runs => (state(truth.history, Some(0)), StateFile::Absent),
-        FileEvidence::NotRead => return Fact::Unknown(Why::NotRunning("its node does not respond".to_owned())),
+        FileEvidence::NotRead => {
+            return Fact::Unknown(Why::NotRunning("its node does not respond".to_owned()));
+        }
     };
-    let process = if matches!(told, FileEvidence::Runs) { disk(None).process } else { ServerProcess::None };
-    let transfer_markers = if marked { vec!["sst_in_progress".to_owned()] } else { Vec::new() };
-    Fact::Known(Disk { grastate, gvwstate, process, transfer_markers, ..disk(None) })
+    let process = if matches!(told, FileEvidence::Runs) {
+        disk(None).process
+    } else {
+        ServerProcess::None
+    };
+    let transfer_markers = if marked {
+        vec!["sst_in_progress".to_owned()]
+    } else {
+        Vec::new()
+    };
+    Fact::Known(Disk {
+        grastate,
+        gvwstate,
+        process,
+        transfer_markers,
+        ..disk(None)
+    })
 }
 
 fn claim(number: usize) -> Volume {
@@ -148,11 +197,19 @@ fn claim(number: usize) -> Volume {
 
 fn leftovers(world: &World) -> Vec<Leftover> {
     let first = world.members.len();
-    let leftover = |(number, (truth, told, mounted, marked)): (usize, &(Option<Truth>, FileEvidence, bool, bool))| Leftover {
+    let leftover = |(number, (truth, told, mounted, marked)): (
+        usize,
+        &(Option<Truth>, FileEvidence, bool, bool),
+    )| Leftover {
         pod: String::new(),
         ordinal: Ordinal(u32::try_from(first + number).unwrap()),
         claims: vec![claim(first + number)],
-        used_by: Fact::Known(mounted.then(|| "pod".to_owned()).into_iter().collect::<BTreeSet<_>>()),
+        used_by: Fact::Known(
+            mounted
+                .then(|| "pod".to_owned())
+                .into_iter()
+                .collect::<BTreeSet<_>>(),
+        ),
         files: files(*truth, *told, *marked),
     };
     world.volumes.iter().enumerate().map(leftover).collect()
@@ -160,7 +217,10 @@ fn leftovers(world: &World) -> Vec<Leftover> {
 
 fn survivors(world: &World) -> Survivors {
     match world.members.iter().min() {
-        Some(committed) if world.galera => Survivors::Galera { state_uuid: world.history, committed: *committed },
+        Some(committed) if world.galera => Survivors::Galera {
+            state_uuid: world.history,
+            committed: *committed,
+        },
         _ => Survivors::Other(String::new()),
     }
 }

@@ -29,7 +29,8 @@ impl VolumeReport {
         let is_plan = matches!(outcome, VolumeOutcome::Planned | VolumeOutcome::Denied);
         let mut items = items.to_vec();
         for item in items.iter_mut().filter(|item| item.is_open() && !is_plan) {
-            let has_failed = why.is_some() && matches!(outcome, VolumeOutcome::Failed | VolumeOutcome::TimedOut);
+            let has_failed =
+                why.is_some() && matches!(outcome, VolumeOutcome::Failed | VolumeOutcome::TimedOut);
             item.did = match item.did {
                 _ if has_failed => Did::Failed,
                 Did::Growing => Did::Pending,
@@ -39,7 +40,15 @@ impl VolumeReport {
                 why.clone_into(&mut item.because);
             }
         }
-        Self { outcome, message: String::new(), rule: None, items, notes: Vec::new(), next: Vec::new(), left: Vec::new() }
+        Self {
+            outcome,
+            message: String::new(),
+            rule: None,
+            items,
+            notes: Vec::new(),
+            next: Vec::new(),
+            left: Vec::new(),
+        }
     }
 
     #[must_use]
@@ -99,32 +108,59 @@ pub enum Did {
 
 impl Item {
     pub fn new(volume: &Volume, ordinal: Ordinal, did: Did, because: impl Into<String>) -> Self {
-        let (name, uid, reclaim) = (volume.name.clone(), volume.uid.clone(), Fact::Unknown(Why::NotAsked));
-        Self { name, uid, ordinal, did, because: because.into(), loss: None, reclaim }
+        let (name, uid, reclaim) = (
+            volume.name.clone(),
+            volume.uid.clone(),
+            Fact::Unknown(Why::NotAsked),
+        );
+        Self {
+            name,
+            uid,
+            ordinal,
+            did,
+            because: because.into(),
+            loss: None,
+            reclaim,
+        }
     }
 
     /// Whether it is still to do.
     #[must_use]
     pub const fn is_open(&self) -> bool {
-        matches!(self.did, Did::WouldRead | Did::WouldDelete | Did::WouldExpand | Did::Growing)
+        matches!(
+            self.did,
+            Did::WouldRead | Did::WouldDelete | Did::WouldExpand | Did::Growing
+        )
     }
 
     /// What becomes of the data, if the PVC is deleted.
     #[must_use]
     pub fn consequence(&self) -> Option<String> {
-        matches!(self.did, Did::WouldDelete | Did::Going | Did::Deleted).then(|| match self.reclaim.known().map(String::as_str) {
-            Ok("Retain") => "its PersistentVolume and the data stay (reclaim policy Retain)".to_owned(),
-            Ok("Delete") if self.did == Did::Deleted => "its data was deleted as well (reclaim policy Delete)".to_owned(),
-            Ok("Delete") => "its data is deleted as well (reclaim policy Delete)".to_owned(),
-            Ok(policy) => format!("reclaim policy {policy}"),
-            Err(why) => format!("its data is probably deleted as well (reclaim policy unknown: {why})"),
+        matches!(self.did, Did::WouldDelete | Did::Going | Did::Deleted).then(|| {
+            match self.reclaim.known().map(String::as_str) {
+                Ok("Retain") => {
+                    "its PersistentVolume and the data stay (reclaim policy Retain)".to_owned()
+                }
+                Ok("Delete") if self.did == Did::Deleted => {
+                    "its data was deleted as well (reclaim policy Delete)".to_owned()
+                }
+                Ok("Delete") => "its data is deleted as well (reclaim policy Delete)".to_owned(),
+                Ok(policy) => format!("reclaim policy {policy}"),
+                Err(why) => {
+                    format!("its data is probably deleted as well (reclaim policy unknown: {why})")
+                }
+            }
         })
     }
 }
 
 #[must_use]
 pub fn volumes(count: usize) -> String {
-    if count == 1 { "1 volume".to_owned() } else { format!("{count} volumes") }
+    if count == 1 {
+        "1 volume".to_owned()
+    } else {
+        format!("{count} volumes")
+    }
 }
 
 #[must_use]

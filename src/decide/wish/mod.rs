@@ -48,7 +48,11 @@ pub enum Met {
 
 impl Met {
     fn unless(missing: Vec<String>) -> Self {
-        if missing.is_empty() { Self::Yes } else { Self::NotYet(missing) }
+        if missing.is_empty() {
+            Self::Yes
+        } else {
+            Self::NotYet(missing)
+        }
     }
 }
 
@@ -56,12 +60,19 @@ impl Met {
 #[must_use]
 pub fn met(wish: &Wish, seen: &Snapshot) -> Met {
     if seen.objects.stateful_set.replicas == 0 && !matches!(wish, Wish::Primary(_)) {
-        return Met::NotYet(vec![format!("{} is scaled to 0: no server runs", seen.target)]);
+        return Met::NotYet(vec![format!(
+            "{} is scaled to 0: no server runs",
+            seen.target
+        )]);
     }
     match wish {
         Wish::Healthy => {
             let verdict = verdict(seen);
-            Met::unless(if verdict.state == State::Healthy { Vec::new() } else { vec![verdict.headline] })
+            Met::unless(if verdict.state == State::Healthy {
+                Vec::new()
+            } else {
+                vec![verdict.headline]
+            })
         }
         Wish::Synced => synced(seen),
         Wish::Primary(pod) => primary(pod, seen),
@@ -79,16 +90,24 @@ fn synced(seen: &Snapshot) -> Met {
     }
     match topology {
         Topology::Galera => Met::unless(galera_synced(seen)),
-        Topology::Replication { primary: Primary::Pod(primary) } if set.replicas == 1 => Met::Never(format!(
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } if set.replicas == 1 => Met::Never(format!(
             "the replicas of {} are outside of this StatefulSet: wait for the StatefulSet that they belong to",
             seen.pod_name(primary)
         )),
-        Topology::Replication { primary: Primary::Pod(primary) } => Met::unless(replication_synced(seen, Some(primary))),
-        Topology::Replication { primary: Primary::Outside { .. } } => Met::unless(replication_synced(seen, None)),
-        Topology::Replication { .. } => {
-            Met::NotYet(vec!["the replicas do not replicate from one primary of this StatefulSet".to_owned()])
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Met::unless(replication_synced(seen, Some(primary))),
+        Topology::Replication {
+            primary: Primary::Outside { .. },
+        } => Met::unless(replication_synced(seen, None)),
+        Topology::Replication { .. } => Met::NotYet(vec![
+            "the replicas do not replicate from one primary of this StatefulSet".to_owned(),
+        ]),
+        Topology::Single | Topology::Independent => {
+            Met::NotYet(vec!["no server replicates from another one".to_owned()])
         }
-        Topology::Single | Topology::Independent => Met::NotYet(vec!["no server replicates from another one".to_owned()]),
         Topology::Unknown { .. } => Met::NotYet(unanswered(seen)),
     }
 }
@@ -97,14 +116,19 @@ fn galera_synced(seen: &Snapshot) -> Vec<String> {
     let groups = Groups::of(seen);
     let primaries: Vec<_> = groups.primaries().collect();
     let [component] = primaries[..] else {
-        let what =
-            if primaries.is_empty() { "there is no primary component" } else { "there is more than one primary component" };
+        let what = if primaries.is_empty() {
+            "there is no primary component"
+        } else {
+            "there is more than one primary component"
+        };
         return [vec![what.to_owned()], unanswered(seen)].concat();
     };
     let mut missing = unanswered(seen);
     for ordinal in seen.objects.stateful_set.wanted() {
         let name = seen.pod_name(ordinal);
-        let Some(galera) = server(seen, ordinal).and_then(|server| server.galera.as_ref()) else { continue };
+        let Some(galera) = server(seen, ordinal).and_then(|server| server.galera.as_ref()) else {
+            continue;
+        };
         let status = &galera.status;
         if !component.ordinals.contains(&ordinal) {
             missing.push(format!("{name} is not in the primary component"));
@@ -125,7 +149,11 @@ fn replication_synced(seen: &Snapshot, primary: Option<Ordinal>) -> Vec<String> 
     missing.extend(following(seen, primary));
     let behind = others(seen, primary).filter(|(_, server)| !is_delayed(server));
     missing.extend(behind.filter_map(|(name, server)| {
-        let lag = server.channels.iter().filter_map(|channel| channel.lag_seconds).max()?;
+        let lag = server
+            .channels
+            .iter()
+            .filter_map(|channel| channel.lag_seconds)
+            .max()?;
         (lag > 1).then(|| format!("{name} is {lag} s behind"))
     }));
     missing
@@ -133,51 +161,80 @@ fn replication_synced(seen: &Snapshot, primary: Option<Ordinal>) -> Vec<String> 
 
 fn primary(pod: &str, seen: &Snapshot) -> Met {
     let set = &seen.objects.stateful_set;
-    let Some(ordinal) = Ordinal::of_pod(&set.name, pod).filter(|ordinal| set.wants(*ordinal)) else {
+    let Some(ordinal) = Ordinal::of_pod(&set.name, pod).filter(|ordinal| set.wants(*ordinal))
+    else {
         let pods: Vec<String> = set.wanted().map(|ordinal| seen.pod_name(ordinal)).collect();
-        let pods = if pods.is_empty() { "none, it is scaled to 0".to_owned() } else { pods.join(", ") };
-        return Met::Never(format!("{pod} is not a pod of {}; its pods: {pods}", seen.target));
+        let pods = if pods.is_empty() {
+            "none, it is scaled to 0".to_owned()
+        } else {
+            pods.join(", ")
+        };
+        return Met::Never(format!(
+            "{pod} is not a pod of {}; its pods: {pods}",
+            seen.target
+        ));
     };
     match Topology::of(seen) {
         Topology::Galera => {
             let groups = Groups::of(seen);
             let primaries: Vec<_> = groups.primaries().collect();
             let [component] = primaries[..] else {
-                return Met::NotYet(vec![format!("there are {} primary components", primaries.len())]);
+                return Met::NotYet(vec![format!(
+                    "there are {} primary components",
+                    primaries.len()
+                )]);
             };
             let galera = server(seen, ordinal).and_then(|server| server.galera.as_ref());
             Met::unless(match galera {
                 None => vec![unanswered_by(seen, ordinal)],
-                Some(_) if !component.ordinals.contains(&ordinal) => vec![format!("{pod} is not in the primary component")],
+                Some(_) if !component.ordinals.contains(&ordinal) => {
+                    vec![format!("{pod} is not in the primary component")]
+                }
                 Some(galera) if galera.status.local_state != LocalState::Synced => {
                     vec![format!("{pod} is {}", galera.status.state_comment)]
                 }
-                Some(galera) if !galera.status.serves() => vec![format!("{pod} accepts no statements")],
+                Some(galera) if !galera.status.serves() => {
+                    vec![format!("{pod} accepts no statements")]
+                }
                 Some(_) => Vec::new(),
             })
         }
-        Topology::Replication { primary: Primary::Pod(primary) } if primary == ordinal => {
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } if primary == ordinal => {
             let mut missing = unanswered(seen);
-            missing.extend(server(seen, ordinal).filter(|server| server.read_only).map(|_| format!("{pod} is read-only")));
+            missing.extend(
+                server(seen, ordinal)
+                    .filter(|server| server.read_only)
+                    .map(|_| format!("{pod} is read-only")),
+            );
             let writable = others(seen, Some(ordinal)).filter(|(_, server)| !server.read_only);
             missing.extend(writable.map(|(name, _)| format!("{name} is writable, too")));
             missing.extend(following(seen, Some(ordinal)));
             Met::unless(missing)
         }
-        Topology::Replication { primary: Primary::Pod(other) } => {
-            Met::NotYet(vec![format!("the primary is {}", seen.pod_name(other))])
-        }
-        Topology::Replication { primary: Primary::Outside { host, .. } } => {
-            Met::NotYet(vec![format!("the primary is {host}, outside of this StatefulSet")])
-        }
-        Topology::Replication { .. } => {
-            Met::NotYet(vec!["the replicas do not replicate from one primary of this StatefulSet".to_owned()])
-        }
+        Topology::Replication {
+            primary: Primary::Pod(other),
+        } => Met::NotYet(vec![format!("the primary is {}", seen.pod_name(other))]),
+        Topology::Replication {
+            primary: Primary::Outside { host, .. },
+        } => Met::NotYet(vec![format!(
+            "the primary is {host}, outside of this StatefulSet"
+        )]),
+        Topology::Replication { .. } => Met::NotYet(vec![
+            "the replicas do not replicate from one primary of this StatefulSet".to_owned(),
+        ]),
         Topology::Single => {
             let read_only = server(seen, ordinal).is_none_or(|server| server.read_only);
-            Met::unless(if read_only { vec![format!("{pod} is read-only")] } else { Vec::new() })
+            Met::unless(if read_only {
+                vec![format!("{pod} is read-only")]
+            } else {
+                Vec::new()
+            })
         }
-        Topology::Independent => Met::NotYet(vec!["no server replicates from another one".to_owned()]),
+        Topology::Independent => {
+            Met::NotYet(vec!["no server replicates from another one".to_owned()])
+        }
         Topology::Unknown { .. } => Met::NotYet(unanswered(seen)),
     }
 }
@@ -189,18 +246,28 @@ fn following(seen: &Snapshot, primary: Option<Ordinal>) -> impl Iterator<Item = 
             return Some(format!("{name} does not replicate from any server"));
         }
         let channel = server.channels.iter().find(|channel| !channel.runs())?;
-        Some(format!("replication from {} does not run on {name}{}", channel.source_host, channel.because()))
+        Some(format!(
+            "replication from {} does not run on {name}{}",
+            channel.source_host,
+            channel.because()
+        ))
     })
 }
 
 fn is_delayed(server: &Server) -> bool {
-    server.channels.iter().any(|channel| channel.delay_seconds > 0)
+    server
+        .channels
+        .iter()
+        .any(|channel| channel.delay_seconds > 0)
 }
 
 /// Every server that responded, except the primary.
 fn others(seen: &Snapshot, primary: Option<Ordinal>) -> impl Iterator<Item = (String, &Server)> {
-    let wanted = seen.expected().filter(move |(ordinal, _)| Some(*ordinal) != primary);
-    wanted.filter_map(|(ordinal, member)| Some((seen.pod_name(ordinal), member.server.known().ok()?)))
+    let wanted = seen
+        .expected()
+        .filter(move |(ordinal, _)| Some(*ordinal) != primary);
+    wanted
+        .filter_map(|(ordinal, member)| Some((seen.pod_name(ordinal), member.server.known().ok()?)))
 }
 
 fn server(seen: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
@@ -210,11 +277,17 @@ fn server(seen: &Snapshot, ordinal: Ordinal) -> Option<&Server> {
 /// Every server that did not respond, and why.
 fn unanswered(seen: &Snapshot) -> Vec<String> {
     let wanted = seen.objects.stateful_set.wanted();
-    wanted.filter(|ordinal| server(seen, *ordinal).is_none()).map(|ordinal| unanswered_by(seen, ordinal)).collect()
+    wanted
+        .filter(|ordinal| server(seen, *ordinal).is_none())
+        .map(|ordinal| unanswered_by(seen, ordinal))
+        .collect()
 }
 
 fn unanswered_by(seen: &Snapshot, ordinal: Ordinal) -> String {
-    let why = seen.members.get(&ordinal).and_then(|member| member.server.known().err());
+    let why = seen
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.server.known().err());
     format!(
         "{} does not respond: {}",
         seen.pod_name(ordinal),
@@ -227,8 +300,8 @@ mod tests {
     use super::*;
     use crate::model::replica::IoThread;
     use crate::model::testing::{
-        channel, cut_off, galera_of, healthy_galera, healthy_replication, server_of, silence, single, snapshot,
-        snapshot_of_replicas, split_brain, zero_uuid,
+        channel, cut_off, galera_of, healthy_galera, healthy_replication, server_of, silence,
+        single, snapshot, snapshot_of_replicas, split_brain, zero_uuid,
     };
 
     fn missing(wish: &Wish, seen: &Snapshot) -> String {
@@ -250,16 +323,28 @@ mod tests {
             }
         }
         assert_eq!(met(&pod("db-2"), &healthy_galera()), Met::Yes);
-        assert_eq!(missing(&pod("db-2"), &healthy_replication()), "the primary is db-0");
+        assert_eq!(
+            missing(&pod("db-2"), &healthy_replication()),
+            "the primary is db-0"
+        );
         assert_eq!(met(&pod("db-0"), &single()), Met::Yes);
     }
 
     #[test]
     fn what_is_missing_is_listed() {
-        assert_eq!(missing(&Wish::Synced, &cut_off()), "db-2 is not in the primary component");
+        assert_eq!(
+            missing(&Wish::Synced, &cut_off()),
+            "db-2 is not in the primary component"
+        );
         assert!(missing(&Wish::Healthy, &cut_off()).starts_with("Degraded: "));
-        assert_eq!(missing(&Wish::Synced, &split_brain()), "there is more than one primary component");
-        assert_eq!(missing(&pod("db-0"), &split_brain()), "there are 2 primary components");
+        assert_eq!(
+            missing(&Wish::Synced, &split_brain()),
+            "there is more than one primary component"
+        );
+        assert_eq!(
+            missing(&pod("db-0"), &split_brain()),
+            "there are 2 primary components"
+        );
         assert!(missing(&Wish::Synced, &zero_uuid()).contains("zero UUID"));
         let mut donor = healthy_galera();
         galera_of(&mut donor, 1).status.local_state = LocalState::DonorDesynced;
@@ -267,7 +352,10 @@ mod tests {
         assert_eq!(missing(&Wish::Synced, &donor), "db-1 is Donor/Desynced");
         let mut unresponsive = healthy_galera();
         silence(&mut unresponsive, 2);
-        assert_eq!(missing(&Wish::Synced, &unresponsive), "db-2 does not respond: no response within 3s");
+        assert_eq!(
+            missing(&Wish::Synced, &unresponsive),
+            "db-2 does not respond: no response within 3s"
+        );
         assert_eq!(met(&pod("db-0"), &unresponsive), Met::Yes);
     }
 
@@ -293,7 +381,11 @@ mod tests {
     #[test]
     fn without_a_server_no_condition_is_met() {
         for wish in [Wish::Healthy, Wish::Synced] {
-            assert_eq!(missing(&wish, &snapshot([])), "shop/db is scaled to 0: no server runs", "{wish}");
+            assert_eq!(
+                missing(&wish, &snapshot([])),
+                "shop/db is scaled to 0: no server runs",
+                "{wish}"
+            );
         }
     }
 
@@ -301,19 +393,33 @@ mod tests {
     fn replicas_may_be_in_sync_with_a_primary_outside_of_the_stateful_set() {
         let mut seen = snapshot_of_replicas();
         assert_eq!(met(&Wish::Synced, &seen), Met::Yes);
-        assert_eq!(missing(&pod("db-0"), &seen), "the primary is main.example.org, outside of this StatefulSet");
+        assert_eq!(
+            missing(&pod("db-0"), &seen),
+            "the primary is main.example.org, outside of this StatefulSet"
+        );
         server_of(&mut seen, 1).channels[0].lag_seconds = Some(40);
         assert_eq!(missing(&Wish::Synced, &seen), "db-1 is 40 s behind");
         let mut primary = single();
         server_of(&mut primary, 0).replicas_connected = 2;
-        assert!(matches!(met(&Wish::Synced, &primary), Met::Never(why) if why.contains("outside of this StatefulSet")));
+        assert!(
+            matches!(met(&Wish::Synced, &primary), Met::Never(why) if why.contains("outside of this StatefulSet"))
+        );
     }
 
     #[test]
     fn impossible_conditions_are_refused() {
-        assert!(matches!(met(&Wish::Synced, &single()), Met::Never(why) if why.starts_with("shop/db has one server")));
-        for (name, seen) in [("db-7", healthy_galera()), ("other-0", healthy_replication()), ("db", single())] {
-            assert!(matches!(met(&pod(name), &seen), Met::Never(why) if why.contains("is not a pod of shop/db")), "{name}");
+        assert!(
+            matches!(met(&Wish::Synced, &single()), Met::Never(why) if why.starts_with("shop/db has one server"))
+        );
+        for (name, seen) in [
+            ("db-7", healthy_galera()),
+            ("other-0", healthy_replication()),
+            ("db", single()),
+        ] {
+            assert!(
+                matches!(met(&pod(name), &seen), Met::Never(why) if why.contains("is not a pod of shop/db")),
+                "{name}"
+            );
         }
     }
 }

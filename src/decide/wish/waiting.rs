@@ -35,7 +35,10 @@ pub enum WaitProgress {
 impl Waiting {
     #[must_use]
     pub const fn new(wishes: Vec<Wish>) -> Self {
-        Self { wishes, first: None }
+        Self {
+            wishes,
+            first: None,
+        }
     }
 
     /// Two checks have to agree (safety G1): nothing changed between them, and in the second one every replica has what the primary
@@ -51,10 +54,13 @@ impl Waiting {
         }
         if !missing.is_empty() {
             self.first = None;
-            let forbidden = unobserved(seen).needed.into_iter().find_map(|gap| match gap.why {
-                Why::Forbidden(permission) => Some(permission),
-                _ => None,
-            });
+            let forbidden = unobserved(seen)
+                .needed
+                .into_iter()
+                .find_map(|gap| match gap.why {
+                    Why::Forbidden(permission) => Some(permission),
+                    _ => None,
+                });
             return forbidden.map_or(WaitProgress::NotYet(missing), WaitProgress::Forbidden);
         }
         let Some(first) = &self.first else {
@@ -85,19 +91,42 @@ impl Waiting {
 /// Replicas that have not applied what the primary had at the first check.
 fn behind(first: &Snapshot, second: &Snapshot) -> Vec<String> {
     let primary = match Topology::of(second) {
-        Topology::Replication { primary: Primary::Pod(primary) } => primary,
-        Topology::Replication { primary: Primary::Outside { .. } } => return received(first, second).into_iter().collect(),
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => primary,
+        Topology::Replication {
+            primary: Primary::Outside { .. },
+        } => return received(first, second).into_iter().collect(),
         _ => return Vec::new(),
     };
-    let Some(before) = server(first, primary) else { return Vec::new() };
+    let Some(before) = server(first, primary) else {
+        return Vec::new();
+    };
     let wanted = &before.gtid.binlog_pos;
     // A replica by file and position may have no GTID position.
     let by_gtid = |server: &Server| server.channels.iter().all(|channel| channel.uses_gtid);
-    let lags = |server: &Server| server.channels.iter().any(|channel| channel.lag_seconds != Some(0));
+    let lags = |server: &Server| {
+        server
+            .channels
+            .iter()
+            .any(|channel| channel.lag_seconds != Some(0))
+    };
     let behind = others(second, Some(primary)).filter(|(_, server)| {
-        !is_delayed(server) && if by_gtid(server) { !server.gtid.slave_pos.covers(wanted) } else { lags(server) }
+        !is_delayed(server)
+            && if by_gtid(server) {
+                !server.gtid.slave_pos.covers(wanted)
+            } else {
+                lags(server)
+            }
     });
-    behind.map(|(name, server)| format!("{name} is at {} and has not applied {wanted} yet", server.gtid.slave_pos)).collect()
+    behind
+        .map(|(name, server)| {
+            format!(
+                "{name} is at {} and has not applied {wanted} yet",
+                server.gtid.slave_pos
+            )
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -106,7 +135,9 @@ mod tests {
 
     use super::*;
     use crate::model::fact::Fact;
-    use crate::model::testing::{galera_of, gtids, healthy_galera, healthy_replication, noon, server_of, silence};
+    use crate::model::testing::{
+        galera_of, gtids, healthy_galera, healthy_replication, noon, server_of, silence,
+    };
 
     /// The same check, so many seconds later.
     fn later(seen: &Snapshot, seconds: i64) -> Snapshot {
@@ -142,7 +173,9 @@ mod tests {
         waiting.check(&seen);
         let mut moved = later(&seen, 9);
         (0..3).for_each(|ordinal| galera_of(&mut moved, ordinal).status.conf_id = Some(20));
-        assert!(matches!(waiting.check(&moved), WaitProgress::NotYet(moved) if moved[0].contains("wsrep_cluster_conf_id")));
+        assert!(
+            matches!(waiting.check(&moved), WaitProgress::NotYet(moved) if moved[0].contains("wsrep_cluster_conf_id"))
+        );
         assert_eq!(waiting.check(&later(&moved, 17)), WaitProgress::Done);
     }
 
@@ -159,7 +192,12 @@ mod tests {
         server_of(&mut ahead, 0).gtid = gtids("0-10-8000", "");
         let mut waiting = Waiting::new(vec![Wish::Synced]);
         waiting.check(&ahead);
-        let WaitProgress::NotYet(missing) = waiting.check(&second) else { panic!("it is behind") };
-        assert_eq!(missing[0], "db-1 is at 0-10-3514 and has not applied 0-10-8000 yet");
+        let WaitProgress::NotYet(missing) = waiting.check(&second) else {
+            panic!("it is behind")
+        };
+        assert_eq!(
+            missing[0],
+            "db-1 is at 0-10-3514 and has not applied 0-10-8000 yet"
+        );
     }
 }

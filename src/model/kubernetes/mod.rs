@@ -103,25 +103,35 @@ impl StatefulSet {
     /// The ordinal that a PVC with this name belongs to, by the claim templates.
     #[must_use]
     pub fn ordinal_of_claim(&self, claim: &str) -> Option<Ordinal> {
-        let of = |template: &String| Ordinal::of_pod(&self.name, claim.strip_prefix(template.as_str())?.strip_prefix('-')?);
+        let of = |template: &String| {
+            Ordinal::of_pod(
+                &self.name,
+                claim.strip_prefix(template.as_str())?.strip_prefix('-')?,
+            )
+        };
         self.claim_templates.iter().find_map(of)
     }
 
     /// The PVCs of one ordinal, by the claim templates.
     pub fn claims_of(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
         let pod = ordinal.pod(&self.name);
-        self.claim_templates.iter().map(move |template| format!("{template}-{pod}"))
+        self.claim_templates
+            .iter()
+            .map(move |template| format!("{template}-{pod}"))
     }
 
     /// Those of them that the server uses. Others are mounted by sidecars only, and may contain anything.
     pub fn server_claims_of(&self, ordinal: Ordinal) -> impl Iterator<Item = String> + use<'_> {
         let pod = ordinal.pod(&self.name);
-        self.server_templates().map(move |template| format!("{template}-{pod}"))
+        self.server_templates()
+            .map(move |template| format!("{template}-{pod}"))
     }
 
     pub fn server_templates(&self) -> impl Iterator<Item = &String> {
         let mounts = &self.layout.mounts;
-        self.claim_templates.iter().filter(|template| mounts.is_empty() || mounts.iter().any(|mount| mount.volume == **template))
+        self.claim_templates.iter().filter(|template| {
+            mounts.is_empty() || mounts.iter().any(|mount| mount.volume == **template)
+        })
     }
 
     pub fn wanted(&self) -> impl Iterator<Item = Ordinal> + use<> {
@@ -190,7 +200,10 @@ pub struct Layout {
 impl Layout {
     /// Containers beside the server's that have its image.
     pub fn same_image(&self) -> impl Iterator<Item = &str> {
-        self.other_images.iter().filter(|(_, image)| **image == self.image).map(|(name, _)| name.as_str())
+        self.other_images
+            .iter()
+            .filter(|(_, image)| **image == self.image)
+            .map(|(name, _)| name.as_str())
     }
 }
 
@@ -247,7 +260,8 @@ impl Probe {
     /// Seconds from the start of the container to its end if the probe never succeeds.
     #[must_use]
     pub const fn patience(&self) -> u32 {
-        self.initial_delay.saturating_add(self.period.saturating_mul(self.failures))
+        self.initial_delay
+            .saturating_add(self.period.saturating_mul(self.failures))
     }
 }
 
@@ -309,7 +323,9 @@ impl Claim {
     /// Whether only one pod can use it at a time, also on the same node: a second one is not scheduled.
     #[must_use]
     pub fn is_for_one_pod(&self) -> bool {
-        self.access_modes.iter().any(|mode| mode == "ReadWriteOncePod")
+        self.access_modes
+            .iter()
+            .any(|mode| mode == "ReadWriteOncePod")
     }
 }
 
@@ -331,7 +347,9 @@ pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 impl Node {
     #[must_use]
     pub fn is_out_of_service(&self) -> bool {
-        self.taints.iter().any(|taint| taint.starts_with(OUT_OF_SERVICE))
+        self.taints
+            .iter()
+            .any(|taint| taint.starts_with(OUT_OF_SERVICE))
     }
 }
 
@@ -386,7 +404,9 @@ impl Service {
             "reporting",
             "backup",
         ];
-        self.name.split(['-', '.', '_']).any(|word| WORDS.contains(&word.to_lowercase().as_str()))
+        self.name
+            .split(['-', '.', '_'])
+            .any(|word| WORDS.contains(&word.to_lowercase().as_str()))
     }
 }
 

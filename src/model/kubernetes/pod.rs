@@ -53,13 +53,19 @@ impl Pod {
             ContainerState::Running { .. } | ContainerState::Terminated(_) => false,
         };
         let found = self.containers.iter().find(|own| own.name == container);
-        if found.is_none_or(|own| waits(&own.state)) { &self.init_containers } else { &[] }
+        if found.is_none_or(|own| waits(&own.state)) {
+            &self.init_containers
+        } else {
+            &[]
+        }
     }
 
     /// Whether its node reports that this container has ended, or all of them.
     #[must_use]
     pub fn has_ended(&self, container: &str) -> bool {
-        let ended = |own: &Container| own.name == container && matches!(own.state, ContainerState::Terminated(_));
+        let ended = |own: &Container| {
+            own.name == container && matches!(own.state, ContainerState::Terminated(_))
+        };
         matches!(self.phase.as_str(), "Succeeded" | "Failed") || self.containers.iter().any(ended)
     }
 
@@ -96,7 +102,11 @@ impl RoleLabel {
             _ => return None,
         };
         let is_role = key.rsplit('/').next() == Some("role");
-        is_role.then(|| Self { key: key.to_owned(), value: value.to_owned(), role })
+        is_role.then(|| Self {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            role,
+        })
     }
 }
 

@@ -87,8 +87,10 @@ impl OperatorBackup {
             RunEnd::Running | RunEnd::Failed { .. } => None,
         });
         by_jobs.max().or_else(|| {
-            let condition =
-                self.complete.as_ref().filter(|condition| condition.holds == Some(true) && !condition.says_failed())?;
+            let condition = self
+                .complete
+                .as_ref()
+                .filter(|condition| condition.holds == Some(true) && !condition.says_failed())?;
             condition.since.filter(|_| self.jobs().is_empty())
         })
     }
@@ -96,12 +98,19 @@ impl OperatorBackup {
     /// The newest run or, where no job is left, the condition, if it failed: when, and why.
     #[must_use]
     pub fn last_failure(&self) -> Option<(Option<Timestamp>, String)> {
-        let newest = self.jobs().iter().filter(|run| run.end != RunEnd::Running).max_by_key(|run| run.started);
+        let newest = self
+            .jobs()
+            .iter()
+            .filter(|run| run.end != RunEnd::Running)
+            .max_by_key(|run| run.started);
         match newest.map(|run| &run.end) {
             Some(RunEnd::Failed { at, why }) => Some((*at, why.clone())),
             Some(_) => None,
             None => {
-                let condition = self.complete.as_ref().filter(|condition| condition.says_failed())?;
+                let condition = self
+                    .complete
+                    .as_ref()
+                    .filter(|condition| condition.says_failed())?;
                 Some((condition.since, condition.to_string()))
             }
         }
@@ -112,9 +121,15 @@ impl OperatorBackup {
     /// Whether it is scheduled, and has had no success for more than two intervals. A failure is reported as such.
     #[must_use]
     pub fn is_late(&self, now: Timestamp) -> bool {
-        let is_idle = self.runs.known().is_ok() && !self.is_running() && self.last_failure().is_none();
+        let is_idle =
+            self.runs.known().is_ok() && !self.is_running() && self.last_failure().is_none();
         let since = self.last_success().or(self.created);
-        is_idle && self.schedule.as_deref().zip(since).is_some_and(|(cron, since)| is_overdue(cron, since, now))
+        is_idle
+            && self
+                .schedule
+                .as_deref()
+                .zip(since)
+                .is_some_and(|(cron, since)| is_overdue(cron, since, now))
     }
 
     #[must_use]
@@ -151,7 +166,11 @@ mod tests {
     }
 
     fn run(hour: i8, end: RunEnd) -> BackupRun {
-        BackupRun { job: format!("nightly-{hour}"), started: at(hour), end }
+        BackupRun {
+            job: format!("nightly-{hour}"),
+            started: at(hour),
+            end,
+        }
     }
 
     fn backup(complete: Option<(bool, &str, &str)>, runs: Vec<BackupRun>) -> OperatorBackup {
@@ -178,24 +197,61 @@ mod tests {
 
     #[test]
     fn the_jobs_are_more_exact_than_the_condition() {
-        let failed = |hour| run(hour, RunEnd::Failed { at: at(hour), why: "BackoffLimitExceeded".into() });
+        let failed = |hour| {
+            run(
+                hour,
+                RunEnd::Failed {
+                    at: at(hour),
+                    why: "BackoffLimitExceeded".into(),
+                },
+            )
+        };
         let good = |hour| run(hour, RunEnd::Succeeded { at: at(hour) });
         let shown_complete = Some((true, "JobFailed", "Failed"));
         for (complete, runs, success, fails) in [
             (Some((true, "JobComplete", "Success")), vec![], at(9), false),
-            (Some((true, "JobComplete", "Success")), vec![good(3), good(4)], at(4), false),
-            (Some((true, "JobComplete", "Success")), vec![good(3), failed(5)], at(3), true),
+            (
+                Some((true, "JobComplete", "Success")),
+                vec![good(3), good(4)],
+                at(4),
+                false,
+            ),
+            (
+                Some((true, "JobComplete", "Success")),
+                vec![good(3), failed(5)],
+                at(3),
+                true,
+            ),
             (shown_complete, vec![failed(5)], None, true),
             (shown_complete, vec![], None, true),
             // One retained failed job keeps the condition at Failed although later ones succeeded.
             (shown_complete, vec![failed(3), good(4)], at(4), false),
-            (Some((false, "CronJobScheduled", "Failed")), vec![], None, true),
-            (Some((false, "Failed", "MariaDB not ready")), vec![], None, false),
-            (Some((false, "JobRunning", "Running")), vec![run(3, RunEnd::Running)], None, false),
+            (
+                Some((false, "CronJobScheduled", "Failed")),
+                vec![],
+                None,
+                true,
+            ),
+            (
+                Some((false, "Failed", "MariaDB not ready")),
+                vec![],
+                None,
+                false,
+            ),
+            (
+                Some((false, "JobRunning", "Running")),
+                vec![run(3, RunEnd::Running)],
+                None,
+                false,
+            ),
             (None, vec![], None, false),
         ] {
             let backup = backup(complete, runs);
-            assert_eq!((backup.last_success(), backup.last_failure().is_some()), (success, fails), "{backup:?}");
+            assert_eq!(
+                (backup.last_success(), backup.last_failure().is_some()),
+                (success, fails),
+                "{backup:?}"
+            );
         }
     }
 }

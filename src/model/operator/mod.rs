@@ -35,7 +35,12 @@ pub enum ApiGroup {
 
 impl ApiGroup {
     /// Newest first.
-    pub const ALL: [Self; 4] = [Self::MariaDb, Self::Enterprise, Self::Mmontes, Self::FirstMmontes];
+    pub const ALL: [Self; 4] = [
+        Self::MariaDb,
+        Self::Enterprise,
+        Self::Mmontes,
+        Self::FirstMmontes,
+    ];
 
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -135,8 +140,16 @@ impl Maintenance {
 impl fmt::Display for Maintenance {
     /// `cordon, readOnly`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let parts = [("cordon", self.cordon), ("drainConnections", self.drains), ("readOnly", self.read_only)];
-        let on: Vec<&str> = parts.into_iter().filter(|(_, on)| *on).map(|(name, _)| name).collect();
+        let parts = [
+            ("cordon", self.cordon),
+            ("drainConnections", self.drains),
+            ("readOnly", self.read_only),
+        ];
+        let on: Vec<&str> = parts
+            .into_iter()
+            .filter(|(_, on)| *on)
+            .map(|(name, _)| name)
+            .collect();
         f.write_str(if on.is_empty() { "enabled" } else { "" })?;
         f.write_str(&on.join(", "))
     }
@@ -219,19 +232,23 @@ impl fmt::Display for Condition {
 impl MariaDbStatus {
     #[must_use]
     pub fn condition(&self, name: &str) -> Option<&Condition> {
-        self.conditions.iter().find(|condition| condition.name == name)
+        self.conditions
+            .iter()
+            .find(|condition| condition.name == name)
     }
 
     /// Whether the operator confirms that it is suspended: then it has finished what it was doing.
     #[must_use]
     pub fn is_suspended(&self) -> bool {
-        self.condition("Ready").is_some_and(|ready| ready.holds == Some(false) && ready.reason == "Suspended")
+        self.condition("Ready")
+            .is_some_and(|ready| ready.holds == Some(false) && ready.reason == "Suspended")
     }
 
     /// Whether a condition exists and is False: so the operator shows that something is in progress.
     #[must_use]
     pub fn denies(&self, name: &str) -> bool {
-        self.condition(name).is_some_and(|condition| condition.holds == Some(false))
+        self.condition(name)
+            .is_some_and(|condition| condition.holds == Some(false))
     }
 }
 
@@ -247,7 +264,11 @@ pub struct OperatorVersion {
 impl OperatorVersion {
     #[must_use]
     pub const fn new(major: u32, minor: u32, patch: u32) -> Self {
-        Self { major, minor, patch }
+        Self {
+            major,
+            minor,
+            patch,
+        }
     }
 
     /// The version in the tag of an image; `None`: a digest, `latest`, or a custom tag.
@@ -282,8 +303,16 @@ impl OperatorView {
             Some(ready) => format!("its condition Ready is {ready}"),
             None => "the operator has not reported a status yet: check that it runs and watches this namespace".to_owned(),
         };
-        let suspended = if self.spec.suspended { "; it is suspended" } else { "" };
-        let deletion = if self.deletion.is_some() { "; it is being deleted" } else { "" };
+        let suspended = if self.spec.suspended {
+            "; it is suspended"
+        } else {
+            ""
+        };
+        let deletion = if self.deletion.is_some() {
+            "; it is being deleted"
+        } else {
+            ""
+        };
         format!("{says}{suspended}{deletion}")
     }
 
@@ -303,7 +332,10 @@ mod tests {
     fn a_version_is_read_from_a_tag_and_from_nothing_else() {
         let read = |image| OperatorVersion::of_image(image).map(|version| version.to_string());
         for (image, expected) in [
-            ("ghcr.io/mariadb-operator/mariadb-operator:25.10.4", Some("25.10.4")),
+            (
+                "ghcr.io/mariadb-operator/mariadb-operator:25.10.4",
+                Some("25.10.4"),
+            ),
             ("registry:5000/mariadb-operator:v0.38.1", Some("0.38.1")),
             ("mariadb-operator:26.10.1-ubi@sha256:00", Some("26.10.1")),
             ("registry:5000/mariadb-operator", None),
@@ -321,7 +353,10 @@ mod tests {
     #[test]
     fn a_group_is_known_by_the_api_version_of_an_owner() {
         for group in ApiGroup::ALL {
-            assert_eq!(ApiGroup::of_api_version(&format!("{}/v1alpha1", group.name())), Some(group));
+            assert_eq!(
+                ApiGroup::of_api_version(&format!("{}/v1alpha1", group.name())),
+                Some(group)
+            );
         }
         for other in ["", "v1", "apps/v1", "mariadb.com/v1"] {
             assert_eq!(ApiGroup::of_api_version(other), None, "{other}");

@@ -20,14 +20,23 @@ impl Steering {
     #[must_use]
     pub fn of(view: &OperatorView) -> Self {
         let spec = &view.spec;
-        Self { suspended: spec.suspended, recovers: spec.recovery_enabled, force: spec.force_bootstrap_in.clone() }
+        Self {
+            suspended: spec.suspended,
+            recovers: spec.recovery_enabled,
+            force: spec.force_bootstrap_in.clone(),
+        }
     }
 
     /// For the user.
     #[must_use]
     pub fn told(&self) -> String {
-        let recovers = self.recovers.map_or_else(String::new, |recovers| format!(", recovery.enabled {recovers}"));
+        let recovers = self.recovers.map_or_else(String::new, |recovers| {
+            format!(", recovery.enabled {recovers}")
+        });
         let force = self.force.as_deref().unwrap_or("not set");
-        format!("suspend {}{recovers}, forceClusterBootstrapInPod {force}", self.suspended)
+        format!(
+            "suspend {}{recovers}, forceClusterBootstrapInPod {force}",
+            self.suspended
+        )
     }
 }

@@ -31,7 +31,9 @@ impl fmt::Display for Unfit {
         match self {
             Self::Verb(verb) if verb.is_empty() => f.write_str("it does not begin with a word"),
             Self::Verb(verb) => write!(f, "{} may change something", verb.to_ascii_uppercase()),
-            Self::WritesFile => f.write_str("INTO OUTFILE and INTO DUMPFILE write a file on the server"),
+            Self::WritesFile => {
+                f.write_str("INTO OUTFILE and INTO DUMPFILE write a file on the server")
+            }
             Self::Locks => f.write_str("it locks rows"),
             Self::SetsMore => f.write_str("SET may change @variables only"),
             Self::CodeInComment => f.write_str("some servers run what is in /*! … */"),
@@ -59,12 +61,22 @@ pub fn only_reads(statement: &str, quoting: Quoting) -> Result<(), Unfit> {
     if read.iter().any(|piece| piece.is_symbol(";")) {
         return Err(Unfit::Several);
     }
-    let inside = read.iter().position(|piece| !piece.is_symbol("(")).unwrap_or(read.len());
-    let verb = read.get(inside).filter(|piece| piece.kind == PieceKind::Word).map_or("", |piece| piece.text).to_ascii_uppercase();
+    let inside = read
+        .iter()
+        .position(|piece| !piece.is_symbol("("))
+        .unwrap_or(read.len());
+    let verb = read
+        .get(inside)
+        .filter(|piece| piece.kind == PieceKind::Word)
+        .map_or("", |piece| piece.text)
+        .to_ascii_uppercase();
     match (verb.as_str(), inside) {
         ("SELECT", _) | ("SHOW" | "EXPLAIN" | "DESCRIBE" | "DESC", 0) => {}
         ("WITH", _) => leads_to_select(&read[inside + 1..])?,
-        ("CHECKSUM", 0) if read.get(1).is_some_and(|piece| piece.is("table") || piece.is("tables")) => {}
+        ("CHECKSUM", 0)
+            if read
+                .get(1)
+                .is_some_and(|piece| piece.is("table") || piece.is("tables")) => {}
         ("USE", 0) if read.len() == 2 => {}
         ("SET", 0) => sets_variables(&read[1..])?,
         _ => return Err(Unfit::Verb(verb)),
@@ -77,7 +89,9 @@ fn neither_writes_nor_locks(read: &[Piece]) -> Result<(), Unfit> {
         if pair[0].is("into") && (pair[1].is("outfile") || pair[1].is("dumpfile")) {
             return Err(Unfit::WritesFile);
         }
-        if (pair[0].is("for") && (pair[1].is("update") || pair[1].is("share"))) || (pair[0].is("lock") && pair[1].is("in")) {
+        if (pair[0].is("for") && (pair[1].is("update") || pair[1].is("share")))
+            || (pair[0].is("lock") && pair[1].is("in"))
+        {
             return Err(Unfit::Locks);
         }
     }
@@ -90,15 +104,24 @@ fn leads_to_select(mut rest: &[Piece]) -> Result<(), Unfit> {
         rest = &rest[1..];
     }
     loop {
-        let [name, after @ ..] = rest else { return Err(Unfit::WithoutSelect) };
+        let [name, after @ ..] = rest else {
+            return Err(Unfit::WithoutSelect);
+        };
         if !matches!(name.kind, PieceKind::Word | PieceKind::Name) {
             return Err(Unfit::WithoutSelect);
         }
         let after = group(after).unwrap_or(after);
-        let [word, body @ ..] = after else { return Err(Unfit::WithoutSelect) };
-        let Some(mut next) = group(body).filter(|_| word.is("as")) else { return Err(Unfit::WithoutSelect) };
+        let [word, body @ ..] = after else {
+            return Err(Unfit::WithoutSelect);
+        };
+        let Some(mut next) = group(body).filter(|_| word.is("as")) else {
+            return Err(Unfit::WithoutSelect);
+        };
         if next.first().is_some_and(|piece| piece.is("cycle")) {
-            let end = next.iter().position(|piece| piece.is("restrict")).ok_or(Unfit::WithoutSelect)?;
+            let end = next
+                .iter()
+                .position(|piece| piece.is("restrict"))
+                .ok_or(Unfit::WithoutSelect)?;
             next = &next[end + 1..];
         }
         match next.first() {
@@ -133,11 +156,19 @@ fn sets_variables(list: &[Piece]) -> Result<(), Unfit> {
         depth == 0 && piece.is_symbol(",")
     });
     for assignment in assignments {
-        let [at, rest @ ..] = assignment else { return Err(Unfit::SetsMore) };
-        let name = rest.iter().take_while(|piece| !piece.is_symbol("=") && !piece.is_symbol(":")).count();
-        let named = rest[..name]
+        let [at, rest @ ..] = assignment else {
+            return Err(Unfit::SetsMore);
+        };
+        let name = rest
             .iter()
-            .all(|piece| matches!(piece.kind, PieceKind::Word | PieceKind::Name | PieceKind::Text) || piece.is_symbol("."));
+            .take_while(|piece| !piece.is_symbol("=") && !piece.is_symbol(":"))
+            .count();
+        let named = rest[..name].iter().all(|piece| {
+            matches!(
+                piece.kind,
+                PieceKind::Word | PieceKind::Name | PieceKind::Text
+            ) || piece.is_symbol(".")
+        });
         if !at.is_symbol("@") || name == 0 || name == rest.len() || !named {
             return Err(Unfit::SetsMore);
         }
@@ -192,7 +223,10 @@ mod tests {
             ("EXECUTE IMMEDIATE 'select 1'", verb("EXECUTE")),
             ("ANALYZE SELECT 1", verb("ANALYZE")),
             ("begin", verb("BEGIN")),
-            ("set statement max_statement_time=1 for select 1", Unfit::SetsMore),
+            (
+                "set statement max_statement_time=1 for select 1",
+                Unfit::SetsMore,
+            ),
             ("use a b", verb("USE")),
             ("select 1 into outfile '/tmp/x'", Unfit::WritesFile),
             ("select 1 into /* x */ DumpFile '/tmp/x'", Unfit::WritesFile),
@@ -208,10 +242,16 @@ mod tests {
             ("set", Unfit::SetsMore),
             ("/*!50000 DROP TABLE t */", Unfit::CodeInComment),
             ("/*!99999 select */ drop table t", Unfit::CodeInComment),
-            ("select 1 /*M!100100 into outfile 'x' */", Unfit::CodeInComment),
+            (
+                "select 1 /*M!100100 into outfile 'x' */",
+                Unfit::CodeInComment,
+            ),
             ("select 1; drop table t", Unfit::Several),
             ("with a as (select 1) delete from t", Unfit::WithoutSelect),
-            ("with a as (select 1) update t set x = (select 1)", Unfit::WithoutSelect),
+            (
+                "with a as (select 1) update t set x = (select 1)",
+                Unfit::WithoutSelect,
+            ),
             ("with a (select 1) select 1", Unfit::WithoutSelect),
             ("with a as select 1", Unfit::WithoutSelect),
             ("with", Unfit::WithoutSelect),
@@ -226,12 +266,27 @@ mod tests {
     fn the_sessions_mode_decides_what_is_a_text() {
         let text = r"select 'C:\' into outfile 'x' -- '";
         assert_eq!(only_reads(text, Quoting::default()), Ok(()));
-        assert_eq!(only_reads(text, Quoting { no_backslash_escapes: true, ..Quoting::default() }), Err(Unfit::WritesFile));
+        assert_eq!(
+            only_reads(
+                text,
+                Quoting {
+                    no_backslash_escapes: true,
+                    ..Quoting::default()
+                }
+            ),
+            Err(Unfit::WritesFile)
+        );
     }
 
     /// Words that never stand in a statement that only reads, in any spelling.
-    const FORBIDDEN: &[&str] =
-        &["drop table t", "into outfile 'f'", "into dumpfile 'f'", "for update", "; delete from t", "/*! x */"];
+    const FORBIDDEN: &[&str] = &[
+        "drop table t",
+        "into outfile 'f'",
+        "into dumpfile 'f'",
+        "for update",
+        "; delete from t",
+        "/*! x */",
+    ];
 
     proptest! {
         /// Blanks, comments, case and parentheses around a forbidden phrase change nothing.

@@ -6,12 +6,21 @@ use super::piece::{Piece, PieceKind, Quoting, pieces};
 /// Whether the statement changes at most this server: a guard against mistakes, not against intent, like [`only_reads`].
 #[must_use]
 pub fn only_configures(statement: &str, quoting: Quoting) -> bool {
-    let read: Vec<Piece> = pieces(statement, quoting).filter(|piece| piece.counts() || piece.open).collect();
-    if read.iter().any(|piece| piece.open || piece.kind == PieceKind::OpenCode || piece.is_symbol(";")) {
+    let read: Vec<Piece> = pieces(statement, quoting)
+        .filter(|piece| piece.counts() || piece.open)
+        .collect();
+    if read
+        .iter()
+        .any(|piece| piece.open || piece.kind == PieceKind::OpenCode || piece.is_symbol(";"))
+    {
         return false;
     }
-    let is = |at: usize, words: &[&str]| read.get(at).is_some_and(|piece| words.iter().any(|word| piece.is(word)));
-    let of_replica = is(1, &["slave", "replica"]) || (is(1, &["all"]) && is(2, &["slaves", "replicas"]));
+    let is = |at: usize, words: &[&str]| {
+        read.get(at)
+            .is_some_and(|piece| words.iter().any(|word| piece.is(word)))
+    };
+    let of_replica =
+        is(1, &["slave", "replica"]) || (is(1, &["all"]) && is(2, &["slaves", "replicas"]));
     (is(0, &["start", "stop"]) && of_replica)
         || (is(0, &["reset"]) && is(1, &["slave", "replica"]))
         || (is(0, &["change"]) && is(1, &["master"]))
@@ -24,13 +33,26 @@ pub fn only_configures(statement: &str, quoting: Quoting) -> bool {
 
 /// `SET` of variables. Passwords and roles are data, and `SET STATEMENT … FOR` runs another statement.
 fn sets_variables(list: &[Piece]) -> bool {
-    const OTHERS: [&str; 8] = ["password", "role", "default", "statement", "names", "character", "charset", "transaction"];
+    const OTHERS: [&str; 8] = [
+        "password",
+        "role",
+        "default",
+        "statement",
+        "names",
+        "character",
+        "charset",
+        "transaction",
+    ];
     let mut depth = 0_i32;
     let mut assignments = list.split(|piece| {
         depth += i32::from(piece.is_symbol("(")) - i32::from(piece.is_symbol(")"));
         depth == 0 && piece.is_symbol(",")
     });
-    assignments.all(|assignment| assignment.first().is_some_and(|first| !OTHERS.iter().any(|other| first.is(other))))
+    assignments.all(|assignment| {
+        assignment
+            .first()
+            .is_some_and(|first| !OTHERS.iter().any(|other| first.is(other)))
+    })
 }
 
 #[cfg(test)]
@@ -41,7 +63,10 @@ mod tests {
     fn settings_and_replication_are_of_one_server_and_data_is_not() {
         for (text, expected) in [
             ("SET GLOBAL read_only=1", true),
-            ("set global read_only=1, max_connections = (select 3, 4)", true),
+            (
+                "set global read_only=1, max_connections = (select 3, 4)",
+                true,
+            ),
             ("SET @@global.slave_skip_errors='OFF'", true),
             ("SET SESSION sql_log_bin=0", true),
             ("STOP SLAVE", true),
@@ -66,7 +91,11 @@ mod tests {
             ("DELETE FROM t", false),
             ("CREATE TABLE t (a INT)", false),
         ] {
-            assert_eq!(only_configures(text, Quoting::default()), expected, "{text}");
+            assert_eq!(
+                only_configures(text, Quoting::default()),
+                expected,
+                "{text}"
+            );
         }
     }
 }

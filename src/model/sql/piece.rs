@@ -11,10 +11,18 @@ pub struct Quoting {
 
 impl Quoting {
     /// Every way there is.
-    pub const ALL: [Self; 4] = [Self::new(false, false), Self::new(false, true), Self::new(true, false), Self::new(true, true)];
+    pub const ALL: [Self; 4] = [
+        Self::new(false, false),
+        Self::new(false, true),
+        Self::new(true, false),
+        Self::new(true, true),
+    ];
 
     const fn new(ansi_quotes: bool, no_backslash_escapes: bool) -> Self {
-        Self { ansi_quotes, no_backslash_escapes }
+        Self {
+            ansi_quotes,
+            no_backslash_escapes,
+        }
     }
 
     /// From the value of `@@sql_mode`.
@@ -75,7 +83,11 @@ impl Piece<'_> {
 /// The pieces of `text`.
 #[must_use]
 pub fn pieces(text: &str, quoting: Quoting) -> Pieces<'_> {
-    Pieces { rest: text, quoting, in_code: false }
+    Pieces {
+        rest: text,
+        quoting,
+        in_code: false,
+    }
 }
 
 pub struct Pieces<'a> {
@@ -124,19 +136,30 @@ impl Pieces<'_> {
 
     /// `--` starts a comment only before a blank or a control character.
     fn is_dashed(&self) -> bool {
-        let after = self.rest.strip_prefix("--").map(|after| after.chars().next());
+        let after = self
+            .rest
+            .strip_prefix("--")
+            .map(|after| after.chars().next());
         after.is_some_and(|next| next.is_none_or(|c| is_space(c) || c.is_control()))
     }
 
     fn comment(&mut self) -> (PieceKind, Option<usize>) {
-        let code = ["/*!", "/*M!"].into_iter().find(|start| self.rest.starts_with(start));
+        let code = ["/*!", "/*M!"]
+            .into_iter()
+            .find(|start| self.rest.starts_with(start));
         match code {
             Some(start) => {
                 self.in_code = true;
-                let digits = self.rest[start.len()..].bytes().take_while(u8::is_ascii_digit).count();
+                let digits = self.rest[start.len()..]
+                    .bytes()
+                    .take_while(u8::is_ascii_digit)
+                    .count();
                 (PieceKind::OpenCode, Some(start.len() + digits))
             }
-            None => (PieceKind::Comment, self.rest[2..].find("*/").map(|end| end + 4)),
+            None => (
+                PieceKind::Comment,
+                self.rest[2..].find("*/").map(|end| end + 4),
+            ),
         }
     }
 
@@ -196,14 +219,20 @@ mod tests {
         );
         assert_eq!(
             told("'it''s' `a``;`", Quoting::default()),
-            [(PieceKind::Text, "'it''s'", false), (PieceKind::Name, "`a``;`", false)]
+            [
+                (PieceKind::Text, "'it''s'", false),
+                (PieceKind::Name, "`a``;`", false)
+            ]
         );
     }
 
     #[test]
     fn comments_and_code_in_comments_are_distinguished() {
         assert_eq!(
-            told("1 -- x\n--2 # y ' \n/* ; ' */ /*!50000 a */ /*M!100100 b*/ /*+ hint */", Quoting::default()),
+            told(
+                "1 -- x\n--2 # y ' \n/* ; ' */ /*!50000 a */ /*M!100100 b*/ /*+ hint */",
+                Quoting::default()
+            ),
             [
                 (PieceKind::Word, "1", false),
                 (PieceKind::Comment, "-- x", false),
@@ -221,8 +250,14 @@ mod tests {
                 (PieceKind::Comment, "/*+ hint */", false),
             ]
         );
-        assert_eq!(told("/* open", Quoting::default()), [(PieceKind::Comment, "/* open", true)]);
-        assert_eq!(told("--", Quoting::default()), [(PieceKind::Comment, "--", false)]);
+        assert_eq!(
+            told("/* open", Quoting::default()),
+            [(PieceKind::Comment, "/* open", true)]
+        );
+        assert_eq!(
+            told("--", Quoting::default()),
+            [(PieceKind::Comment, "--", false)]
+        );
     }
 
     proptest! {

@@ -22,12 +22,19 @@ pub fn read(before: &str, line: &str) -> ShellInput {
     if !before.is_empty() {
         return ShellInput::Text(format!("{line}\n"));
     }
-    match word.trim_end_matches(';').trim_end().to_ascii_lowercase().as_str() {
+    match word
+        .trim_end_matches(';')
+        .trim_end()
+        .to_ascii_lowercase()
+        .as_str()
+    {
         "\\q" | "quit" | "exit" => ShellInput::Leave,
         "\\h" | "\\?" | "?" | "help" => ShellInput::Help,
         "" => ShellInput::Nothing,
         // As in the mariadb client: a whole statement without its end.
-        command if command.starts_with("use ") && !word.contains([';', '\\']) => ShellInput::Text(format!("{word};\n")),
+        command if command.starts_with("use ") && !word.contains([';', '\\']) => {
+            ShellInput::Text(format!("{word};\n"))
+        }
         _ => ShellInput::Text(format!("{line}\n")),
     }
 }

@@ -41,8 +41,14 @@ pub struct Split {
 /// # Errors
 /// A backslash outside of quotes: the client in the pod would take it for a command of its own.
 pub fn split(text: &str, quoting: Quoting, delimiter: &str) -> Result<Split, Problem> {
-    let mut cutter =
-        Cutter { text, delimiter: delimiter.to_owned(), statements: Vec::new(), start: 0, begun: None, counted: (0, 1) };
+    let mut cutter = Cutter {
+        text,
+        delimiter: delimiter.to_owned(),
+        statements: Vec::new(),
+        start: 0,
+        begun: None,
+        counted: (0, 1),
+    };
     let mut skip_to = 0;
     let mut at = 0;
     let mut open = false;
@@ -51,19 +57,38 @@ pub fn split(text: &str, quoting: Quoting, delimiter: &str) -> Result<Split, Pro
         at += piece.text.len();
         while skip_to < at {
             open = piece.open;
-            skip_to = cutter.take(skip_to, Piece { text: &text[skip_to..at], ..piece })?;
+            skip_to = cutter.take(
+                skip_to,
+                Piece {
+                    text: &text[skip_to..at],
+                    ..piece
+                },
+            )?;
         }
     }
     let rest = &text[cutter.start.min(text.len())..];
-    if rest.contains(CLIENT_DELIMITER) || cutter.statements.iter().any(|statement| statement.text.contains(CLIENT_DELIMITER)) {
-        return Err(Problem { line: 1, what: format!("{CLIENT_DELIMITER} cannot be part of a statement") });
+    if rest.contains(CLIENT_DELIMITER)
+        || cutter
+            .statements
+            .iter()
+            .any(|statement| statement.text.contains(CLIENT_DELIMITER))
+    {
+        return Err(Problem {
+            line: 1,
+            what: format!("{CLIENT_DELIMITER} cannot be part of a statement"),
+        });
     }
     let rest = match cutter.begun {
         Some(begun) => text[begun..].to_owned(),
         None if open => rest.to_owned(),
         None => String::new(),
     };
-    Ok(Split { statements: cutter.statements, rest, open, delimiter: cutter.delimiter })
+    Ok(Split {
+        statements: cutter.statements,
+        rest,
+        open,
+        delimiter: cutter.delimiter,
+    })
 }
 
 struct Cutter<'a> {
@@ -83,7 +108,10 @@ impl Cutter<'_> {
     fn take(&mut self, at: usize, piece: Piece<'_>) -> Result<usize, Problem> {
         let ahead = &self.text[at..];
         // The delimiter of mariadb-binlog is `/*!*/;`.
-        let outside = matches!(piece.kind, PieceKind::Symbol | PieceKind::Word | PieceKind::OpenCode | PieceKind::CloseCode);
+        let outside = matches!(
+            piece.kind,
+            PieceKind::Symbol | PieceKind::Word | PieceKind::OpenCode | PieceKind::CloseCode
+        );
         if self.begun.is_none() && piece.is("delimiter") && self.starts_line(at) {
             return self.change_delimiter(at);
         }
@@ -98,8 +126,13 @@ impl Cutter<'_> {
                 Some(b'N') => {}
                 _ => {
                     let command: String = ahead.chars().take(2).collect();
-                    let what = format!("{command} is a command of the mariadb client; only \\g and \\G are understood here");
-                    return Err(Problem { line: self.line(at), what });
+                    let what = format!(
+                        "{command} is a command of the mariadb client; only \\g and \\G are understood here"
+                    );
+                    return Err(Problem {
+                        line: self.line(at),
+                        what,
+                    });
                 }
             }
         }
@@ -107,7 +140,9 @@ impl Cutter<'_> {
             self.begun.get_or_insert(at);
         }
         // `$` is a part of words, and `END$$` ends a statement all the same.
-        let inside = (piece.kind == PieceKind::Word).then(|| piece.text.find(self.delimiter.as_str())).flatten();
+        let inside = (piece.kind == PieceKind::Word)
+            .then(|| piece.text.find(self.delimiter.as_str()))
+            .flatten();
         Ok(at + inside.unwrap_or(piece.text.len()))
     }
 
@@ -115,7 +150,11 @@ impl Cutter<'_> {
         if let Some(begun) = self.begun.take() {
             let text = self.text[begun..at].trim().to_owned();
             let line = self.line(begun);
-            self.statements.push(Statement { text, line, vertical });
+            self.statements.push(Statement {
+                text,
+                line,
+                vertical,
+            });
         }
         self.start = at + length;
         self.start
@@ -126,7 +165,10 @@ impl Cutter<'_> {
         let wanted = line["delimiter".len()..].trim();
         if wanted.is_empty() || wanted.contains('\\') || wanted.contains(char::is_whitespace) {
             let what = "DELIMITER requires one word without backslashes, such as //".to_owned();
-            return Err(Problem { line: self.line(at), what });
+            return Err(Problem {
+                line: self.line(at),
+                what,
+            });
         }
         wanted.clone_into(&mut self.delimiter);
         self.start = at + line.len();
@@ -135,7 +177,9 @@ impl Cutter<'_> {
 
     fn starts_line(&self, at: usize) -> bool {
         let before = &self.text[..at];
-        before[before.rfind('\n').map_or(0, |end| end + 1)..].trim().is_empty()
+        before[before.rfind('\n').map_or(0, |end| end + 1)..]
+            .trim()
+            .is_empty()
     }
 
     /// `at` never goes back, so a file of many statements is counted once.
@@ -160,7 +204,8 @@ pub fn for_client(statement: &str, quoting: Quoting) -> String {
             }
             _ => text.push_str(piece.text),
         }
-        after_delimiter = piece.kind == PieceKind::Word && piece.text.to_ascii_lowercase().ends_with("delimiter");
+        after_delimiter =
+            piece.kind == PieceKind::Word && piece.text.to_ascii_lowercase().ends_with("delimiter");
     }
     text
 }
@@ -172,7 +217,12 @@ mod tests {
     use super::*;
 
     fn texts(text: &str) -> Vec<String> {
-        split(text, Quoting::default(), ";").unwrap().statements.into_iter().map(|statement| statement.text).collect()
+        split(text, Quoting::default(), ";")
+            .unwrap()
+            .statements
+            .into_iter()
+            .map(|statement| statement.text)
+            .collect()
     }
 
     #[test]
@@ -180,10 +230,16 @@ mod tests {
         for (text, expected) in [
             ("select 1; select 2;", &["select 1", "select 2"][..]),
             (";; ;\n;", &[]),
-            ("select ';' ; -- ; x\nselect `;`;", &["select ';'", "select `;`"]),
+            (
+                "select ';' ; -- ; x\nselect `;`;",
+                &["select ';'", "select `;`"],
+            ),
             ("select 'a\\'; b';", &["select 'a\\'; b'"]),
             ("select \"it's;\" # ;\n, 2;", &["select \"it's;\" # ;\n, 2"]),
-            ("select 1 /* ; */ + 1\\gselect 3\\G", &["select 1 /* ; */ + 1", "select 3"]),
+            (
+                "select 1 /* ; */ + 1\\gselect 3\\G",
+                &["select 1 /* ; */ + 1", "select 3"],
+            ),
             ("select \\N;", &["select \\N"]),
             ("select 1", &[]),
             ("/*! select 1; */", &["/*! select 1"]),
@@ -191,9 +247,18 @@ mod tests {
                 "delimiter //\ncreate procedure p() begin select 1; end//\ndelimiter ;\nselect 2;",
                 &["create procedure p() begin select 1; end", "select 2"],
             ),
-            ("DELIMITER $$\nbegin not atomic do 1; END$$do 2$$", &["begin not atomic do 1; END", "do 2"]),
-            ("DELIMITER /*!*/;\n/*M!1 do 1*//*!*/;\ndo 2\n/*!*/;\nDELIMITER ;\ndo 3;", &["/*M!1 do 1*/", "do 2", "do 3"]),
-            ("select 1 as delimiter from t;", &["select 1 as delimiter from t"]),
+            (
+                "DELIMITER $$\nbegin not atomic do 1; END$$do 2$$",
+                &["begin not atomic do 1; END", "do 2"],
+            ),
+            (
+                "DELIMITER /*!*/;\n/*M!1 do 1*//*!*/;\ndo 2\n/*!*/;\nDELIMITER ;\ndo 3;",
+                &["/*M!1 do 1*/", "do 2", "do 3"],
+            ),
+            (
+                "select 1 as delimiter from t;",
+                &["select 1 as delimiter from t"],
+            ),
         ] {
             assert_eq!(texts(text), expected, "{text}");
         }
@@ -201,8 +266,17 @@ mod tests {
 
     #[test]
     fn lines_the_vertical_form_and_the_rest_are_returned() {
-        let split = split("-- first\nselect\n1\\G\n\n  select 2; select 'open", Quoting::default(), ";").unwrap();
-        let lines: Vec<_> = split.statements.iter().map(|statement| (statement.line, statement.vertical)).collect();
+        let split = split(
+            "-- first\nselect\n1\\G\n\n  select 2; select 'open",
+            Quoting::default(),
+            ";",
+        )
+        .unwrap();
+        let lines: Vec<_> = split
+            .statements
+            .iter()
+            .map(|statement| (statement.line, statement.vertical))
+            .collect();
         assert_eq!(lines, [(2, true), (5, false)]);
         assert_eq!((split.rest.as_str(), split.open), ("select 'open", true));
         let comment = super::split("select 1; -- done\n", Quoting::default(), ";").unwrap();
@@ -211,21 +285,45 @@ mod tests {
 
     #[test]
     fn commands_of_the_client_are_problems_and_never_text() {
-        for text in ["\\! ls", "select 1; \\. /etc/passwd", "select 1 \\\n", "select /*! \\u x */ 1;", "a\\"] {
+        for text in [
+            "\\! ls",
+            "select 1; \\. /etc/passwd",
+            "select 1 \\\n",
+            "select /*! \\u x */ 1;",
+            "a\\",
+        ] {
             let problem = split(text, Quoting::default(), ";").unwrap_err();
-            assert!(problem.what.contains("only \\g and \\G"), "{text}: {problem:?}");
+            assert!(
+                problem.what.contains("only \\g and \\G"),
+                "{text}: {problem:?}"
+            );
         }
-        assert!(split("delimiter", Quoting::default(), ";").unwrap_err().what.starts_with("DELIMITER requires"));
+        assert!(
+            split("delimiter", Quoting::default(), ";")
+                .unwrap_err()
+                .what
+                .starts_with("DELIMITER requires")
+        );
         assert!(split("select @@kubectl-mdb@@;", Quoting::default(), ";").is_err());
     }
 
     #[test]
     fn the_clients_own_word_is_followed_by_a_line_end() {
         let sent = |text: &str| for_client(text, Quoting::default());
-        assert_eq!(sent("select 1 as DELIMITER  from t"), "select 1 as DELIMITER\n from t");
-        assert_eq!(sent("select mydelimiter from t"), "select mydelimiter\nfrom t");
-        let kept =
-            ["select 'delimiter x'", "select `delimiter ` from t", "select delimiter\tfrom t", "/* delimiter x */ select 1"];
+        assert_eq!(
+            sent("select 1 as DELIMITER  from t"),
+            "select 1 as DELIMITER\n from t"
+        );
+        assert_eq!(
+            sent("select mydelimiter from t"),
+            "select mydelimiter\nfrom t"
+        );
+        let kept = [
+            "select 'delimiter x'",
+            "select `delimiter ` from t",
+            "select delimiter\tfrom t",
+            "/* delimiter x */ select 1",
+        ];
         for text in kept {
             assert_eq!(sent(text), text);
         }
@@ -234,12 +332,20 @@ mod tests {
     /// What the client in the pod takes for its own: a model of its reader, as narrow as the property needs.
     fn client_commands(text: &str) -> bool {
         pieces(text, Quoting::default())
-            .filter(|piece| !matches!(piece.kind, PieceKind::Text | PieceKind::Name | PieceKind::Comment))
+            .filter(|piece| {
+                !matches!(
+                    piece.kind,
+                    PieceKind::Text | PieceKind::Name | PieceKind::Comment
+                )
+            })
             .any(|piece| piece.text.contains('\\'))
             || {
                 let bare: String = pieces(text, Quoting::default())
                     .map(|piece| {
-                        if matches!(piece.kind, PieceKind::Text | PieceKind::Name | PieceKind::Comment) {
+                        if matches!(
+                            piece.kind,
+                            PieceKind::Text | PieceKind::Name | PieceKind::Comment
+                        ) {
                             "x"
                         } else {
                             piece.text

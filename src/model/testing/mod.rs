@@ -30,7 +30,11 @@ use objects::{address, labels, node};
 /// The text of a recorded output, by its path under `tests/fixtures`.
 macro_rules! fixture {
     ($path:literal) => {
-        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/", $path))
+        include_str!(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/fixtures/",
+            $path
+        ))
     };
 }
 pub(crate) use fixture;
@@ -39,7 +43,10 @@ pub(crate) use fixture;
 pub(crate) fn fixtures(ending: &str) -> Vec<(String, Vec<u8>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
     let mut found = Vec::new();
-    let folders = std::fs::read_dir(root).unwrap().map(|folder| folder.unwrap().path()).filter(|path| path.is_dir());
+    let folders = std::fs::read_dir(root)
+        .unwrap()
+        .map(|folder| folder.unwrap().path())
+        .filter(|path| path.is_dir());
     for folder in folders {
         for file in std::fs::read_dir(folder).unwrap() {
             let path = file.unwrap().path();
@@ -58,7 +65,10 @@ pub(crate) const SET: &str = "db";
 
 /// Name and value of each line of `mariadb -N -B`.
 pub(crate) fn variables(tsv: &str) -> BTreeMap<String, String> {
-    let pair = |line: &str| line.split_once('\t').map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let pair = |line: &str| {
+        line.split_once('\t')
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+    };
     tsv.lines().filter_map(pair).collect()
 }
 
@@ -78,24 +88,43 @@ pub(crate) fn healthy_galera() -> Snapshot {
 
 /// One member per status recorded on n1, n2, n3 (`127.0.0.11` …), all in one view.
 pub(crate) fn galera(recorded: &[&str]) -> Snapshot {
-    let statuses: Vec<WsrepStatus> = recorded.iter().map(|tsv| WsrepStatus::from_variables(&variables(tsv)).unwrap()).collect();
-    let view: Vec<ViewMember> = (0..).zip(&statuses).filter_map(|(ordinal, status)| view_member(ordinal, status)).collect();
-    snapshot((0..).zip(statuses).map(|(ordinal, status)| galera_server(ordinal, status, view.clone())))
+    let statuses: Vec<WsrepStatus> = recorded
+        .iter()
+        .map(|tsv| WsrepStatus::from_variables(&variables(tsv)).unwrap())
+        .collect();
+    let view: Vec<ViewMember> = (0..)
+        .zip(&statuses)
+        .filter_map(|(ordinal, status)| view_member(ordinal, status))
+        .collect();
+    snapshot(
+        (0..)
+            .zip(statuses)
+            .map(|(ordinal, status)| galera_server(ordinal, status, view.clone())),
+    )
 }
 
 /// A recorded moment of `fixtures/views-10.11`: one member per recorded server, given as `three-n1`; of a member given as
 /// `-` the server accepts no connections.
 pub(crate) fn moment(servers: [&str; 3]) -> Snapshot {
-    let mut seen = snapshot((0..).zip(servers).map(|(ordinal, recorded)| match recorded {
-        "-" => server(ordinal),
-        _ => {
-            let status = WsrepStatus::from_variables(&variables(&view_fixture(recorded, "status"))).unwrap();
-            let rows = view_fixture(recorded, "members");
-            galera_server(ordinal, status, rows.lines().map(view_row).collect())
-        }
-    }));
+    let mut seen = snapshot(
+        (0..)
+            .zip(servers)
+            .map(|(ordinal, recorded)| match recorded {
+                "-" => server(ordinal),
+                _ => {
+                    let status =
+                        WsrepStatus::from_variables(&variables(&view_fixture(recorded, "status")))
+                            .unwrap();
+                    let rows = view_fixture(recorded, "members");
+                    galera_server(ordinal, status, rows.lines().map(view_row).collect())
+                }
+            }),
+    );
     for (ordinal, _) in (0..).zip(servers).filter(|(_, recorded)| *recorded == "-") {
-        let why = Why::NoSql { obstacle: Obstacle::NoSocket, message: format!("db-{ordinal} takes no connections") };
+        let why = Why::NoSql {
+            obstacle: Obstacle::NoSocket,
+            message: format!("db-{ordinal} takes no connections"),
+        };
         seen.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
     }
     seen
@@ -118,13 +147,16 @@ pub(crate) fn zero_uuid() -> Snapshot {
 }
 
 fn view_fixture(recorded: &str, what: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/views-10.11/{recorded}-{what}.tsv"));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join(format!("tests/fixtures/views-10.11/{recorded}-{what}.tsv"));
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
 fn view_row(row: &str) -> ViewMember {
     let columns: Vec<&str> = row.split('\t').collect();
-    let [uuid, cluster_uuid, name, address] = columns[..] else { panic!("not four columns: {row}") };
+    let [uuid, cluster_uuid, name, address] = columns[..] else {
+        panic!("not four columns: {row}")
+    };
     ViewMember {
         uuid: uuid.parse().unwrap(),
         cluster_uuid: cluster_uuid.parse().unwrap(),
@@ -155,7 +187,12 @@ pub(crate) fn snapshot_of_replicas() -> Snapshot {
         let mut from = channel(0, "0-900-3514");
         (from.source_host, from.source_server_id) = ("main.example.org".to_owned(), 900);
         let gtid = gtids("0-900-3514", "0-900-3514");
-        Server { read_only: true, channels: vec![from], gtid, ..server(ordinal) }
+        Server {
+            read_only: true,
+            channels: vec![from],
+            gtid,
+            ..server(ordinal)
+        }
     }))
 }
 
@@ -185,13 +222,18 @@ pub(crate) fn single() -> Snapshot {
 
 /// A cluster whose ordinals 0, 1 … are these servers.
 pub(crate) fn snapshot(servers: impl IntoIterator<Item = Server>) -> Snapshot {
-    let members: BTreeMap<Ordinal, Member> =
-        (0..).zip(servers).map(|(ordinal, server)| (Ordinal(ordinal), member(ordinal, server))).collect();
+    let members: BTreeMap<Ordinal, Member> = (0..)
+        .zip(servers)
+        .map(|(ordinal, server)| (Ordinal(ordinal), member(ordinal, server)))
+        .collect();
     let replicas = u32::try_from(members.len()).unwrap();
     let pods = || (0..replicas).map(|ordinal| (Ordinal(ordinal).pod(SET), true));
     Snapshot {
         taken: noon(),
-        target: Target { namespace: "shop".to_owned(), name: SET.to_owned() },
+        target: Target {
+            namespace: "shop".to_owned(),
+            name: SET.to_owned(),
+        },
         objects: Objects {
             stateful_set: stateful_set(replicas),
             claims: Fact::Known((0..replicas).map(claim).collect()),
@@ -221,7 +263,8 @@ pub(crate) fn snapshot(servers: impl IntoIterator<Item = Server>) -> Snapshot {
 
 /// Removes the report of the server of one ordinal, as if it had not responded in time.
 pub(crate) fn silence(seen: &mut Snapshot, ordinal: u32) {
-    seen.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(Why::TimedOut(Duration::from_secs(3)));
+    seen.members.get_mut(&Ordinal(ordinal)).unwrap().server =
+        Fact::Unknown(Why::TimedOut(Duration::from_secs(3)));
 }
 
 /// The report of the server of one ordinal, to change it.
@@ -248,7 +291,11 @@ pub(crate) fn files_of(seen: &mut Snapshot, ordinal: u32) -> &mut Disk {
 /// A running, ready pod with this server in it, and the files that go with it.
 pub(crate) fn member(ordinal: u32, server: Server) -> Member {
     let files = disk(server.galera.as_ref());
-    Member { pod: Some(pod(ordinal)), server: Fact::Known(server), files: Fact::Known(files) }
+    Member {
+        pod: Some(pod(ordinal)),
+        server: Fact::Known(server),
+        files: Fact::Known(files),
+    }
 }
 
 /// The row of a member in every other member's table; `None` for a server without a group.
@@ -304,7 +351,10 @@ pub(crate) fn server(ordinal: u32) -> Server {
         semi_sync_timeout_ms: None,
         semi_sync: Default::default(),
         flush_log_at_commit: 1,
-        connections: Connections { now: 12, limit: 151 },
+        connections: Connections {
+            now: 12,
+            limit: 151,
+        },
         folders: BTreeMap::new(),
         access: Access::default(),
         folds_names: false,
@@ -369,7 +419,11 @@ pub(crate) fn disk(galera: Option<&Galera>) -> Disk {
         transfer_markers: Vec::new(),
         copying: None,
         upgrade_info: Some("10.11.19-MariaDB".to_owned()),
-        space: Space { total: 10 << 30, used: 2 << 30, available: 8 << 30 },
+        space: Space {
+            total: 10 << 30,
+            used: 2 << 30,
+            available: 8 << 30,
+        },
         data_bytes: Some(2 << 30),
         mount: None,
         died: false,
@@ -379,7 +433,11 @@ pub(crate) fn disk(galera: Option<&Galera>) -> Disk {
         process: ServerProcess::Running {
             pid: 1,
             state: 'S',
-            listening: if me.is_some() { vec![3306, 4567] } else { vec![3306] },
+            listening: if me.is_some() {
+                vec![3306, 4567]
+            } else {
+                vec![3306]
+            },
         },
         starts_read_only: Some(galera.is_none()),
         bootstrap_switches: Vec::new(),
@@ -392,10 +450,20 @@ pub(crate) fn disk(galera: Option<&Galera>) -> Disk {
 
 /// A physical backup of db-1.
 pub(crate) fn backup() -> backups::Backup {
-    let [namespace, name, pod, server_version] = ["shop", "db", "db-1", "10.11.6"].map(str::to_owned);
-    let dump = backups::Dump { compression: Some(backups::Compression::Gzip), size_bytes: 7, sha256: Some("ab".to_owned()) };
+    let [namespace, name, pod, server_version] =
+        ["shop", "db", "db-1", "10.11.6"].map(str::to_owned);
+    let dump = backups::Dump {
+        compression: Some(backups::Compression::Gzip),
+        size_bytes: 7,
+        sha256: Some("ab".to_owned()),
+    };
     backups::Backup {
-        origin: Some(backups::Origin { namespace, name, pod, server_version }),
+        origin: Some(backups::Origin {
+            namespace,
+            name,
+            pod,
+            server_version,
+        }),
         gtid: Some("0-100-7".to_owned()),
         ..backups::Backup::new(backups::Method::Physical, noon(), dump)
     }

@@ -6,11 +6,13 @@ use uuid::Uuid;
 
 use super::{SET, noon};
 use crate::model::kubernetes::{
-    Claim, Container, ContainerState, Layout, Mount, Node, NodeReady, Omits, Pod, PodManagement, StatefulSet, UpdateStrategy,
-    VolumeSource,
+    Claim, Container, ContainerState, Layout, Mount, Node, NodeReady, Omits, Pod, PodManagement,
+    StatefulSet, UpdateStrategy, VolumeSource,
 };
 use crate::model::names::Ordinal;
-use crate::model::operator::{ApiGroup, ClusterMode, Condition, MariaDbStatus, OperatorSpec, OperatorView};
+use crate::model::operator::{
+    ApiGroup, ClusterMode, Condition, MariaDbStatus, OperatorSpec, OperatorView,
+};
 
 pub(crate) fn pod(ordinal: u32) -> Pod {
     Pod {
@@ -36,7 +38,9 @@ pub(crate) fn pod(ordinal: u32) -> Pod {
             ready: true,
             started: Some(true),
             restarts: 0,
-            state: ContainerState::Running { since: Some(noon()) },
+            state: ContainerState::Running {
+                since: Some(noon()),
+            },
             last_end: None,
         }],
         init_containers: Vec::new(),
@@ -128,11 +132,19 @@ pub(crate) fn operator_view() -> OperatorView {
             maintenance: None,
         },
         status: MariaDbStatus {
-            conditions: vec![condition("Ready", "StatefulSetReady", "Running"), condition("Updated", "Updated", "Updated")],
+            conditions: vec![
+                condition("Ready", "StatefulSetReady", "Running"),
+                condition("Updated", "Updated", "Updated"),
+            ],
             current_primary: Some(Ordinal(0).pod(SET)),
             current_primary_index: Some(Ordinal(0)),
             roles: (0..3)
-                .map(|ordinal| (Ordinal(ordinal).pod(SET), if ordinal == 0 { "Primary" } else { "Replica" }.to_owned()))
+                .map(|ordinal| {
+                    (
+                        Ordinal(ordinal).pod(SET),
+                        if ordinal == 0 { "Primary" } else { "Replica" }.to_owned(),
+                    )
+                })
                 .collect(),
             ..MariaDbStatus::default()
         },
@@ -157,7 +169,13 @@ pub(crate) fn claim(ordinal: u32) -> Claim {
 }
 
 pub(crate) fn node(ordinal: u32) -> Node {
-    Node { name: format!("node-{ordinal}"), ready: NodeReady::Yes, cordoned: false, taints: Vec::new(), zone: None }
+    Node {
+        name: format!("node-{ordinal}"),
+        ready: NodeReady::Yes,
+        cordoned: false,
+        taints: Vec::new(),
+        zone: None,
+    }
 }
 
 pub(crate) fn labels() -> BTreeMap<String, String> {

@@ -9,7 +9,13 @@ use crate::model::snapshot::Snapshot;
 
 pub(crate) fn condition(name: &str, holds: bool, reason: &str) -> Condition {
     let (name, reason, message) = (name.to_owned(), reason.to_owned(), reason.to_owned());
-    Condition { name, holds: Some(holds), reason, message, since: Some(noon()) }
+    Condition {
+        name,
+        holds: Some(holds),
+        reason,
+        message,
+        since: Some(noon()),
+    }
 }
 
 /// Three servers of an operator that can copy the data for more.
@@ -17,7 +23,11 @@ pub(crate) fn operated_replication() -> Snapshot {
     let mut seen = healthy_replication();
     let mut view = operator_view();
     view.spec.seeds_from = Some("db-model".to_owned());
-    view.status.conditions.push(condition("ReplicationConfigured", true, "ReplicationConfigured"));
+    view.status.conditions.push(condition(
+        "ReplicationConfigured",
+        true,
+        "ReplicationConfigured",
+    ));
     let (group, name) = (view.group, view.name.clone());
     seen.objects.stateful_set.owner = Some(Owner {
         api_version: "k8s.mariadb.com/v1alpha1".to_owned(),
@@ -26,7 +36,14 @@ pub(crate) fn operated_replication() -> Snapshot {
         uid: view.uid.clone(),
     });
     let (backups, deployments) = (Fact::Known(Vec::new()), Fact::Unknown(Why::NotAsked));
-    let operator = Operator { group, name, owns: true, view: Fact::Known(view), backups, deployments };
+    let operator = Operator {
+        group,
+        name,
+        owns: true,
+        view: Fact::Known(view),
+        backups,
+        deployments,
+    };
     seen.objects.manager = Manager::Operator(Box::new(operator));
     seen
 }

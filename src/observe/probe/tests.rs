@@ -35,16 +35,43 @@ fn answers() -> String {
 fn a_whole_sample_is_read() {
     let sample = read(&sample(&answers(), "exit 0"), NOW);
     let disk = sample.files.known().expect("files");
-    assert_eq!(disk.process, ServerProcess::Running { pid: 17, state: 'S', listening: vec![3306, 4567] });
-    assert_eq!(disk.space, Space { total: 1_024_000, used: 614_400, available: 358_400 });
-    assert_eq!((disk.mount.as_deref(), disk.data_bytes), (Some("/var/lib/mysql/"), Some(593_920)));
+    assert_eq!(
+        disk.process,
+        ServerProcess::Running {
+            pid: 17,
+            state: 'S',
+            listening: vec![3306, 4567]
+        }
+    );
+    assert_eq!(
+        disk.space,
+        Space {
+            total: 1_024_000,
+            used: 614_400,
+            available: 358_400
+        }
+    );
+    assert_eq!(
+        (disk.mount.as_deref(), disk.data_bytes),
+        (Some("/var/lib/mysql/"), Some(593_920))
+    );
     assert_eq!(disk.transfer_markers, ["sst_in_progress"]);
     assert_eq!(disk.upgrade_info.as_deref(), Some("11.8.6-MariaDB"));
-    assert_eq!(disk.bootstrap_switches, ["file /etc/mysql/conf.d/1-bootstrap.cnf"]);
+    assert_eq!(
+        disk.bootstrap_switches,
+        ["file /etc/mysql/conf.d/1-bootstrap.cnf"]
+    );
     assert!(matches!(&disk.grastate, StateFile::Parsed(state) if state.seqno.is_none()));
     assert_eq!(disk.gvwstate, StateFile::Absent);
     let server = sample.server.known().expect("server");
-    assert_eq!((server.server_id, server.read_only, server.replicas_connected), (100, false, 2));
+    assert_eq!(
+        (
+            server.server_id,
+            server.read_only,
+            server.replicas_connected
+        ),
+        (100, false, 2)
+    );
     assert_eq!(server.gtid.binlog_pos.to_string(), "0-100-7");
     assert!(server.galera.is_none() && server.channels.is_empty());
 }
@@ -53,12 +80,24 @@ fn a_whole_sample_is_read() {
 fn the_positions_of_a_stopped_server_are_listed_by_log() {
     let logged = |text: &str| {
         let logs = logged(&text.lines().map(str::to_owned).collect::<Vec<_>>());
-        logs.into_iter().map(|(name, state)| format!("{name}: {state}")).collect::<Vec<_>>().join("; ")
+        logs.into_iter()
+            .map(|(name, state)| format!("{name}: {state}"))
+            .collect::<Vec<_>>()
+            .join("; ")
     };
-    assert_eq!(logged("file binlog\n0-7-3\n0-8-12\n"), "binlog: 0-7-3,0-8-12");
+    assert_eq!(
+        logged("file binlog\n0-7-3\n0-8-12\n"),
+        "binlog: 0-7-3,0-8-12"
+    );
     assert_eq!(logged("file binlog\n"), "binlog: ");
-    assert_eq!(logged("file db-0-bin\n0-7-3\n\nfile old\n0-7-4\n"), "db-0-bin: 0-7-3; old: 0-7-4");
-    assert_eq!(logged("file old\nbinary\nfile binlog\n0-7-3\n"), "binlog: 0-7-3");
+    assert_eq!(
+        logged("file db-0-bin\n0-7-3\n\nfile old\n0-7-4\n"),
+        "db-0-bin: 0-7-3; old: 0-7-4"
+    );
+    assert_eq!(
+        logged("file old\nbinary\nfile binlog\n0-7-3\n"),
+        "binlog: 0-7-3"
+    );
     for text in ["", "0-7-3\n"] {
         assert_eq!(logged(text), "", "{text}");
     }
@@ -69,14 +108,27 @@ fn a_server_that_refuses_leaves_the_files_known() {
     let refusal = "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)\nexit 1";
     let sample = read(&sample("", refusal), NOW);
     assert!(sample.files.known().is_ok());
-    assert!(matches!(sample.server, Fact::Unknown(Why::NoSql { obstacle: Obstacle::WrongPassword, .. })));
+    assert!(matches!(
+        sample.server,
+        Fact::Unknown(Why::NoSql {
+            obstacle: Obstacle::WrongPassword,
+            ..
+        })
+    ));
 }
 
 #[test]
 fn results_without_their_end_are_not_used() {
     let half = answers().replace(&format!("{MARK}\nend\nsentinel\nend\n"), "");
-    let sample = read(&sample(&half, "ERROR 1146 (42S02) at line 9: no such table\nexit 1"), NOW);
-    assert!(matches!(&sample.server, Fact::Unknown(Why::Failed(text)) if text.contains("1146")), "{:?}", sample.server);
+    let sample = read(
+        &sample(&half, "ERROR 1146 (42S02) at line 9: no such table\nexit 1"),
+        NOW,
+    );
+    assert!(
+        matches!(&sample.server, Fact::Unknown(Why::Failed(text)) if text.contains("1146")),
+        "{:?}",
+        sample.server
+    );
 }
 
 #[test]
@@ -85,20 +137,43 @@ fn truncated_output_is_always_noticed() {
     let end = whole.len() - 1;
     for length in 0..end {
         let cut = read(&whole[..length], NOW);
-        assert!(cut.server.known().is_err() && cut.files.known().is_err(), "truncated at {length}");
+        assert!(
+            cut.server.known().is_err() && cut.files.known().is_err(),
+            "truncated at {length}"
+        );
     }
     assert!(read(&whole[..end], NOW).server.known().is_ok());
 }
 
 #[test]
 fn a_state_transfer_is_read_from_its_script() {
-    let joiner = copying("joiner mariabackup 12 10.0.0.3\n40960\ttotal\n1024\ttotal\n0\ttotal\n").unwrap();
-    assert_eq!((joiner.side, joiner.method.as_str(), joiner.seconds), (TransferSide::Joiner, "mariabackup", 12));
+    let joiner =
+        copying("joiner mariabackup 12 10.0.0.3\n40960\ttotal\n1024\ttotal\n0\ttotal\n").unwrap();
+    assert_eq!(
+        (joiner.side, joiner.method.as_str(), joiner.seconds),
+        (TransferSide::Joiner, "mariabackup", 12)
+    );
     assert_eq!((joiner.bytes, joiner.peer), (Some(41 << 20), None));
     let donor = copying("donor rsync 7 db-2.db:4444/rsync_sst\n").unwrap();
-    assert_eq!((donor.peer.as_deref(), donor.bytes), (Some("db-2.db"), None), "not counted is not 0");
-    assert_eq!(copying("donor rsync 7 [fd00::1]:4444/rsync_sst\n").unwrap().peer.as_deref(), Some("fd00::1"));
-    assert_eq!(copying("joiner rsync 7 x\n40960\ttotal\ncut\n").unwrap().bytes, None, "half a count is none");
+    assert_eq!(
+        (donor.peer.as_deref(), donor.bytes),
+        (Some("db-2.db"), None),
+        "not counted is not 0"
+    );
+    assert_eq!(
+        copying("donor rsync 7 [fd00::1]:4444/rsync_sst\n")
+            .unwrap()
+            .peer
+            .as_deref(),
+        Some("fd00::1")
+    );
+    assert_eq!(
+        copying("joiner rsync 7 x\n40960\ttotal\ncut\n")
+            .unwrap()
+            .bytes,
+        None,
+        "half a count is none"
+    );
     assert_eq!(copying(""), None);
     assert_eq!(copying("donor  x \n"), None);
 }
@@ -106,8 +181,16 @@ fn a_state_transfer_is_read_from_its_script() {
 #[test]
 fn the_script_carries_mount_paths_as_words_of_the_shell() {
     use crate::model::kubernetes::{Mount, VolumeSource};
-    let mount = |path: &str| Mount { path: path.into(), volume: "data".into(), source: VolumeSource::Claim, claim: None };
-    let layout = Layout { mounts: vec![mount("/data dir"), mount("/it's")], ..crate::model::testing::stateful_set(1).layout };
+    let mount = |path: &str| Mount {
+        path: path.into(),
+        volume: "data".into(),
+        source: VolumeSource::Claim,
+        claim: None,
+    };
+    let layout = Layout {
+        mounts: vec![mount("/data dir"), mount("/it's")],
+        ..crate::model::testing::stateful_set(1).layout
+    };
     let text = script(&layout, Observations::Once);
     assert!(text.contains("mounts='/data dir\n/it'\\''s'\n"), "{text}");
     assert!(text.ends_with("\nsample\n--go\n"));
@@ -120,7 +203,10 @@ fn only_a_volume_without_a_single_file_is_called_empty() {
     let volume = folder.path();
     let check = || {
         let text = script_at_rest(&[volume.to_str().unwrap()]).replace("--go\n", "");
-        let ended = std::process::Command::new("sh").args(["-c", &text]).output().unwrap();
+        let ended = std::process::Command::new("sh")
+            .args(["-c", &text])
+            .output()
+            .unwrap();
         read(&ended.stdout, NOW).files
     };
     assert!(check().known().unwrap().empty);
@@ -130,12 +216,26 @@ fn only_a_volume_without_a_single_file_is_called_empty() {
     assert!(check().known().unwrap().empty);
     // A data directory without system tables may still contain all rows.
     std::fs::write(volume.join("data/ibdata1"), "").unwrap();
-    assert!(check().known().is_ok_and(|disk| !disk.initialised && !disk.empty));
+    assert!(
+        check()
+            .known()
+            .is_ok_and(|disk| !disk.initialised && !disk.empty)
+    );
     std::fs::remove_file(volume.join("data/ibdata1")).unwrap();
     std::fs::write(volume.join("data/dump.sql"), "").unwrap();
-    assert!(check().known().unwrap_err().to_string().contains("no data directory was found"));
+    assert!(
+        check()
+            .known()
+            .unwrap_err()
+            .to_string()
+            .contains("no data directory was found")
+    );
     std::fs::create_dir_all(volume.join("data/mysql")).unwrap();
-    assert!(check().known().is_ok_and(|disk| disk.initialised && !disk.empty));
+    assert!(
+        check()
+            .known()
+            .is_ok_and(|disk| disk.initialised && !disk.empty)
+    );
 }
 
 #[test]
@@ -144,7 +244,10 @@ fn the_end_of_an_older_log_is_not_taken_for_that_of_a_log_in_innodb() {
     let volume = folder.path();
     let check = || {
         let text = script_at_rest(&[volume.to_str().unwrap()]).replace("--go\n", "");
-        let ended = std::process::Command::new("sh").args(["-c", &text]).output().unwrap();
+        let ended = std::process::Command::new("sh")
+            .args(["-c", &text])
+            .output()
+            .unwrap();
         Holds::at_rest(read(&ended.stdout, NOW).files.known().unwrap())
     };
     std::fs::create_dir(volume.join("mysql")).unwrap();
@@ -160,8 +263,16 @@ fn what_the_script_of_a_donor_leaves_is_no_mark_of_a_copy_into_the_directory() {
     let volume = folder.path();
     let marks = || {
         let text = script_at_rest(&[volume.to_str().unwrap()]).replace("--go\n", "");
-        let ended = std::process::Command::new("sh").args(["-c", &text]).output().unwrap();
-        read(&ended.stdout, NOW).files.known().unwrap().transfer_markers.clone()
+        let ended = std::process::Command::new("sh")
+            .args(["-c", &text])
+            .output()
+            .unwrap();
+        read(&ended.stdout, NOW)
+            .files
+            .known()
+            .unwrap()
+            .transfer_markers
+            .clone()
     };
     std::fs::create_dir(volume.join("mysql")).unwrap();
     std::fs::write(volume.join("wsrep_sst.pid"), "").unwrap();

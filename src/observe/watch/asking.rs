@@ -23,7 +23,10 @@ pub enum PollingPace {
     /// An exec that stays open, with this time from one sample to the next.
     Session(Duration),
     /// An exec for each check, when a permit is free, with this time from one check to the next.
-    Observations { every: Duration, permits: Arc<Semaphore> },
+    Observations {
+        every: Duration,
+        permits: Arc<Semaphore>,
+    },
 }
 
 /// A pod that is checked repeatedly. Dropping this ends its exec.
@@ -41,12 +44,27 @@ impl Drop for Asking {
 
 impl Asking {
     #[must_use]
-    pub fn start(watcher: &Watcher, pod: PodRef, layout: &Layout, depth: Depth, pace: PollingPace) -> Self {
+    pub fn start(
+        watcher: &Watcher,
+        pod: PodRef,
+        layout: &Layout,
+        depth: Depth,
+        pace: PollingPace,
+    ) -> Self {
         let last = Arc::new(Mutex::new(None));
-        let checks = if matches!(pace, PollingPace::Session(_)) { Observations::Session } else { Observations::Once };
+        let checks = if matches!(pace, PollingPace::Session(_)) {
+            Observations::Session
+        } else {
+            Observations::Once
+        };
         let asker = Poller {
             watcher: watcher.clone(),
-            script: probe::script_with(layout, checks, watcher.api.password().map(Password::reveal)).into_bytes(),
+            script: probe::script_with(
+                layout,
+                checks,
+                watcher.api.password().map(Password::reveal),
+            )
+            .into_bytes(),
             pod,
             depth,
             last: Arc::clone(&last),
@@ -57,15 +75,25 @@ impl Asking {
                 PollingPace::Observations { every, permits } => asker.checks(every, &permits).await,
             }
         });
-        Self { last, since: Instant::now(), task }
+        Self {
+            last,
+            since: Instant::now(),
+            task,
+        }
     }
 
     /// The newest sample. `None`: there is none yet, and the time limit has not passed. A pod that has never responded within `limit` is
     /// unknown: otherwise its cluster would look as if it did not exist.
     #[must_use]
     pub fn last(&self, limit: Duration) -> Option<Sample> {
-        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        last.or_else(|| (self.since.elapsed() >= limit).then(|| Sample::unknown(&Why::TimedOut(limit))))
+        let last = self
+            .last
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        last.or_else(|| {
+            (self.since.elapsed() >= limit).then(|| Sample::unknown(&Why::TimedOut(limit)))
+        })
     }
 }
 
@@ -107,10 +135,11 @@ impl Poller {
     async fn session(&self, every: Duration, samples: &mut u64) -> Why {
         let limit = self.depth.pod_timeout;
         let api: &Api = &self.watcher.api;
-        let mut session = match ExecSession::open(api, &self.pod, &LOADER, &self.script, END, limit).await {
-            Ok(session) => session,
-            Err(why) => return why,
-        };
+        let mut session =
+            match ExecSession::open(api, &self.pod, &LOADER, &self.script, END, limit).await {
+                Ok(session) => session,
+                Err(why) => return why,
+            };
         loop {
             let (begun, asked) = (Instant::now(), self.depth.clock.now());
             match session.sample(limit).await {
@@ -134,7 +163,10 @@ impl Poller {
                 // The semaphore is never closed.
                 let _permit = permits.acquire().await.ok();
                 let sample = check(&self.watcher.api, &self.pod, &self.script, self.depth).await;
-                let failed = matches!(sample.server.known(), Err(Why::TimedOut(_) | Why::Unreachable(_) | Why::Failed(_)));
+                let failed = matches!(
+                    sample.server.known(),
+                    Err(Why::TimedOut(_) | Why::Unreachable(_) | Why::Failed(_))
+                );
                 if !(failed && self.watcher.reach.wait().await) {
                     self.tell(sample);
                 }

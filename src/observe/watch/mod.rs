@@ -16,7 +16,9 @@ use crate::api::reach::Reach;
 use crate::api::watch::{Followed, Watcher};
 use crate::api::{Api, PodRef};
 use crate::model::fact::{Fact, Lost, Why};
-use crate::model::kubernetes::{Claim, ContainerState, EndpointSlice, Event, Node, Owner, Service, StatefulSet};
+use crate::model::kubernetes::{
+    Claim, ContainerState, EndpointSlice, Event, Node, Owner, Service, StatefulSet,
+};
 use crate::model::manager::Manager;
 use crate::model::names::Target;
 use crate::model::operator::{ApiGroup, OperatorView};
@@ -43,23 +45,37 @@ const TOGETHER: Duration = Duration::from_millis(30);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Watched {
     /// One cluster, with the labels by which its StatefulSet selects pods.
-    One { target: Target, selector: BTreeMap<String, String> },
+    One {
+        target: Target,
+        selector: BTreeMap<String, String>,
+    },
     /// All clusters of one namespace or of all, or only those with these labels.
-    Many { namespace: Option<String>, labels: Option<String> },
+    Many {
+        namespace: Option<String>,
+        labels: Option<String>,
+    },
 }
 
 impl Watched {
     /// One StatefulSet, as an earlier check has shown it.
     #[must_use]
     pub fn one(set: &StatefulSet) -> Self {
-        let target = Target { namespace: set.namespace.clone(), name: set.name.clone() };
-        Self::One { target, selector: set.selector.clone() }
+        let target = Target {
+            namespace: set.namespace.clone(),
+            name: set.name.clone(),
+        };
+        Self::One {
+            target,
+            selector: set.selector.clone(),
+        }
     }
 
     fn scope(&self) -> Scope<'_> {
         match self {
             Self::One { target, .. } => Scope::Namespace(&target.namespace),
-            Self::Many { namespace, .. } => namespace.as_deref().map_or(Scope::AllNamespaces, Scope::Namespace),
+            Self::Many { namespace, .. } => namespace
+                .as_deref()
+                .map_or(Scope::AllNamespaces, Scope::Namespace),
         }
     }
 }
@@ -164,19 +180,39 @@ impl Engine {
     fn new(api: &Api, watched: &Watched, depth: Depth, every: Duration) -> Self {
         let reach = Reach::new(api, depth.clock);
         let reached = reach.follow();
-        let watcher = Watcher { api: api.clone(), reach, clock: depth.clock, changed: Arc::new(Notify::new()) };
+        let watcher = Watcher {
+            api: api.clone(),
+            reach,
+            clock: depth.clock,
+            changed: Arc::new(Notify::new()),
+        };
         let scope = watched.scope();
         let (sets, pods, nodes) = match watched {
             Watched::One { target, selector } => {
-                let own: Vec<String> = selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
+                let own: Vec<String> = selector
+                    .iter()
+                    .map(|(key, value)| format!("{key}={value}"))
+                    .collect();
                 let own = own.join(",");
-                let pods = if own.is_empty() { Pods::OfAnySet } else { Pods::Selected(&own) };
+                let pods = if own.is_empty() {
+                    Pods::OfAnySet
+                } else {
+                    Pods::Selected(&own)
+                };
                 let sets = watcher.stateful_sets(scope, Some(&target.name), None);
-                (sets, watcher.pods(scope, &pods), Nodes::Own(BTreeMap::new()))
+                (
+                    sets,
+                    watcher.pods(scope, &pods),
+                    Nodes::Own(BTreeMap::new()),
+                )
             }
             Watched::Many { labels, .. } => {
                 let sets = watcher.stateful_sets(scope, None, labels.as_deref());
-                (sets, watcher.pods(scope, &Pods::OfAnySet), Nodes::All(watcher.nodes(None)))
+                (
+                    sets,
+                    watcher.pods(scope, &Pods::OfAnySet),
+                    Nodes::All(watcher.nodes(None)),
+                )
             }
         };
         let objects = WatchedObjects {
@@ -190,7 +226,20 @@ impl Engine {
         let permits = Arc::new(Semaphore::new(CHECKS));
         let scope = scope.namespace().map(str::to_owned);
         let (operators, asking, reasons) = (BTreeMap::new(), BTreeMap::new(), Reasons::default());
-        Self { watcher, depth, every, objects, nodes, operators, scope, asking, reasons, permits, reached, last: None }
+        Self {
+            watcher,
+            depth,
+            every,
+            objects,
+            nodes,
+            operators,
+            scope,
+            asking,
+            reasons,
+            permits,
+            reached,
+            last: None,
+        }
     }
 
     async fn next(&mut self) -> View {
@@ -216,12 +265,16 @@ impl Engine {
             let view = self.view();
             let known = self.objects.sets.is_known() && self.objects.pods.is_known();
             let lost = view.lost.is_some();
-            if lost || (known && self.is_complete(&view)) || deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            if lost
+                || (known && self.is_complete(&view))
+                || deadline.is_some_and(|deadline| Instant::now() >= deadline)
+            {
                 self.last = Some(view.clone());
                 return view;
             }
             if known && deadline.is_none() {
-                deadline = Some(Instant::now() + self.depth.pod_timeout + Duration::from_millis(200));
+                deadline =
+                    Some(Instant::now() + self.depth.pod_timeout + Duration::from_millis(200));
             }
             match deadline {
                 Some(deadline) => drop(timeout_at(deadline, self.change()).await),
@@ -231,18 +284,30 @@ impl Engine {
     }
 
     fn is_complete(&self, view: &View) -> bool {
-        let WatchedObjects { claims, services, slices, events, .. } = &self.objects;
+        let WatchedObjects {
+            claims,
+            services,
+            slices,
+            events,
+            ..
+        } = &self.objects;
         let nodes = match &self.nodes {
             Nodes::Own(nodes) => nodes.values().all(Followed::is_known),
             Nodes::All(nodes) => nodes.is_known(),
         };
-        let extras = claims.is_known() && services.is_known() && slices.is_known() && events.is_known();
+        let extras =
+            claims.is_known() && services.is_known() && slices.is_known() && events.is_known();
         extras && nodes && self.operators.values().all(Followed::is_known) && self.has_asked(view)
     }
 
     /// Whether every server that can be checked has been checked.
     fn has_asked(&self, view: &View) -> bool {
-        !self.depth.exec || !view.clusters.iter().flat_map(|snapshot| snapshot.members.values()).any(is_askable)
+        !self.depth.exec
+            || !view
+                .clusters
+                .iter()
+                .flat_map(|snapshot| snapshot.members.values())
+                .any(is_askable)
     }
 
     async fn change(&mut self) {
@@ -257,7 +322,10 @@ impl Engine {
     fn view(&mut self) -> View {
         let lost = self.lost();
         if let (Some(lost), Some(last)) = (&lost, &self.last) {
-            return View { lost: Some(lost.clone()), ..last.clone() };
+            return View {
+                lost: Some(lost.clone()),
+                ..last.clone()
+            };
         }
         let now = self.depth.clock.now();
         let mut clusters = self.snapshots(now);
@@ -266,7 +334,11 @@ impl Engine {
         for seen in &mut clusters {
             self.reasons.tell(&self.watcher, seen, self.depth);
         }
-        let view = View { clusters, lost, forbidden: self.forbidden() };
+        let view = View {
+            clusters,
+            lost,
+            forbidden: self.forbidden(),
+        };
         if self.last.is_some() {
             self.last = Some(view.clone());
         }
@@ -276,16 +348,28 @@ impl Engine {
     /// The API server cannot be reached, or does not return what is required.
     fn lost(&self) -> Option<Lost> {
         let WatchedObjects { sets, pods, .. } = &self.objects;
-        self.watcher.reach.lost().or_else(|| sets.lost()).or_else(|| pods.lost())
+        self.watcher
+            .reach
+            .lost()
+            .or_else(|| sets.lost())
+            .or_else(|| pods.lost())
     }
 
     fn forbidden(&self) -> Option<String> {
         let whys = [self.objects.sets.unknown(), self.objects.pods.unknown()];
-        whys.into_iter().flatten().find_map(|why| if let Why::Forbidden(permission) = why { Some(permission) } else { None })
+        whys.into_iter().flatten().find_map(|why| {
+            if let Why::Forbidden(permission) = why {
+                Some(permission)
+            } else {
+                None
+            }
+        })
     }
 
     fn snapshots(&self, now: Timestamp) -> Vec<Snapshot> {
-        let (Fact::Known(sets), Fact::Known(mut pods)) = (self.objects.sets.all(), self.objects.pods.by_namespace()) else {
+        let (Fact::Known(sets), Fact::Known(mut pods)) =
+            (self.objects.sets.all(), self.objects.pods.by_namespace())
+        else {
             return Vec::new();
         };
         let snapshot = |set: StatefulSet| {
@@ -306,33 +390,57 @@ impl Engine {
         if !self.depth.exec {
             return;
         }
-        let running = |snapshot: &Snapshot| snapshot.members.values().filter(|member| is_askable(member)).count();
+        let running = |snapshot: &Snapshot| {
+            snapshot
+                .members
+                .values()
+                .filter(|member| is_askable(member))
+                .count()
+        };
         let total: usize = clusters.iter().map(running).sum();
         let pace = if total <= SESSIONS {
             PollingPace::Session(self.every)
         } else {
-            let every = Duration::from_secs(1) * u32::try_from(total).unwrap_or(u32::MAX) / CHECKS_A_SECOND;
-            PollingPace::Observations { every, permits: Arc::clone(&self.permits) }
+            let every =
+                Duration::from_secs(1) * u32::try_from(total).unwrap_or(u32::MAX) / CHECKS_A_SECOND;
+            PollingPace::Observations {
+                every,
+                permits: Arc::clone(&self.permits),
+            }
         };
         let mut wanted = BTreeSet::new();
         for snapshot in clusters {
             let layout = snapshot.objects.stateful_set.layout.clone();
-            for member in snapshot.members.values_mut().filter(|member| is_askable(member)) {
+            for member in snapshot
+                .members
+                .values_mut()
+                .filter(|member| is_askable(member))
+            {
                 let Some(pod) = &member.pod else { continue };
-                let Some(container) = pod.containers.iter().find(|container| container.name == layout.container) else {
+                let Some(container) = pod
+                    .containers
+                    .iter()
+                    .find(|container| container.name == layout.container)
+                else {
                     continue;
                 };
-                let ContainerState::Running { since } = container.state else { continue };
+                let ContainerState::Running { since } = container.state else {
+                    continue;
+                };
                 let place = PodRef {
                     namespace: snapshot.target.namespace.clone(),
                     name: pod.name.clone(),
                     container: layout.container.clone(),
                 };
-                let key = PodKey { pod: place.clone(), uid: pod.uid.clone(), restarts: container.restarts, since };
-                let asking = self
-                    .asking
-                    .entry(key.clone())
-                    .or_insert_with(|| Asking::start(&self.watcher, place, &layout, self.depth, pace.clone()));
+                let key = PodKey {
+                    pod: place.clone(),
+                    uid: pod.uid.clone(),
+                    restarts: container.restarts,
+                    since,
+                };
+                let asking = self.asking.entry(key.clone()).or_insert_with(|| {
+                    Asking::start(&self.watcher, place, &layout, self.depth, pace.clone())
+                });
                 if let Some(sample) = asking.last(self.depth.pod_timeout) {
                     member.server = sample.server;
                     member.files = sample.files;
@@ -346,7 +454,9 @@ impl Engine {
     fn share(&mut self, clusters: &mut [Snapshot]) {
         let mut events = self.objects.events.by_namespace();
         if let Fact::Known(events) = &mut events {
-            events.values_mut().for_each(|events| events.sort_by_key(|event| event.last));
+            events
+                .values_mut()
+                .for_each(|events| events.sort_by_key(|event| event.last));
         }
         let found = ListedExtras {
             claims: self.objects.claims.by_namespace(),
@@ -365,12 +475,23 @@ impl Engine {
     /// Backups are not watched: they do not change while a user watches a cluster.
     fn manage(&mut self, snapshot: &mut Snapshot) {
         let set = &snapshot.objects.stateful_set;
-        let Some(group) = set.owner.as_ref().and_then(Owner::operator) else { return };
-        let scope = self.scope.as_deref().map_or(Scope::AllNamespaces, Scope::Namespace);
+        let Some(group) = set.owner.as_ref().and_then(Owner::operator) else {
+            return;
+        };
+        let scope = self
+            .scope
+            .as_deref()
+            .map_or(Scope::AllNamespaces, Scope::Namespace);
         let watcher = &self.watcher;
-        let views = self.operators.entry(group).or_insert_with(|| watcher.operator_views(scope, group));
-        let own =
-            views.all().map(|views| views.into_iter().find(|view| (&view.namespace, &view.name) == (&set.namespace, &set.name)));
+        let views = self
+            .operators
+            .entry(group)
+            .or_insert_with(|| watcher.operator_views(scope, group));
+        let own = views.all().map(|views| {
+            views
+                .into_iter()
+                .find(|view| (&view.namespace, &view.name) == (&set.namespace, &set.name))
+        });
         snapshot.objects.manager = Manager::of(set, own);
     }
 
@@ -382,10 +503,14 @@ impl Engine {
                 followed.retain(|name, _| names.contains(name));
                 for name in names {
                     let watcher = &self.watcher;
-                    followed.entry(name).or_insert_with_key(|name| watcher.nodes(Some(name)));
+                    followed
+                        .entry(name)
+                        .or_insert_with_key(|name| watcher.nodes(Some(name)));
                 }
-                let found: Result<Vec<Vec<Node>>, Why> =
-                    followed.values().map(|node| node.all().known().cloned().map_err(Clone::clone)).collect();
+                let found: Result<Vec<Vec<Node>>, Why> = followed
+                    .values()
+                    .map(|node| node.all().known().cloned().map_err(Clone::clone))
+                    .collect();
                 Fact::from(found.map(|nodes| nodes.into_iter().flatten().collect()))
             }
         }

@@ -37,10 +37,24 @@ impl Reasons {
             return;
         }
         let last = self.0.get(&seen.target);
-        let told = last.map(|reading| Arc::clone(&reading.told)).unwrap_or_default();
+        let told = last
+            .map(|reading| Arc::clone(&reading.told))
+            .unwrap_or_default();
         if last.is_none_or(|reading| reading.runs != runs) {
-            let task = tokio::spawn(read(watcher.clone(), seen.clone(), depth, Arc::clone(&told)));
-            self.0.insert(seen.target.clone(), Reading { runs: runs.clone(), told: Arc::clone(&told), task });
+            let task = tokio::spawn(read(
+                watcher.clone(),
+                seen.clone(),
+                depth,
+                Arc::clone(&told),
+            ));
+            self.0.insert(
+                seen.target.clone(),
+                Reading {
+                    runs: runs.clone(),
+                    told: Arc::clone(&told),
+                    task,
+                },
+            );
         }
         let told = told.lock().unwrap_or_else(PoisonError::into_inner);
         let fails = |start: &&FailedStart| runs.iter().any(|run| run.pod == start.pod);
@@ -48,7 +62,12 @@ impl Reasons {
     }
 }
 
-async fn read(watcher: Watcher, mut seen: Snapshot, depth: Depth, told: Arc<Mutex<Vec<FailedStart>>>) {
+async fn read(
+    watcher: Watcher,
+    mut seen: Snapshot,
+    depth: Depth,
+    told: Arc<Mutex<Vec<FailedStart>>>,
+) {
     let limit = depth.pod_timeout;
     let ended = logs::of_failed_runs(&watcher.api, &seen, limit, None).await;
     logs::tell(&watcher.api, &mut seen, ended, limit, None).await;

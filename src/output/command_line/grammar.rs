@@ -8,12 +8,22 @@ use crate::decide::finding::NextCommand;
 
 /// The verbs of kubectl that are printed.
 const VERBS: &[&str] = &[
-    "annotate", "apply", "auth", "cordon", "cp", "create", "delete", "describe", "drain", "edit", "exec", "get", "label", "logs",
-    "patch", "replace", "rollout", "scale", "set", "taint", "top", "uncordon", "wait",
+    "annotate", "apply", "auth", "cordon", "cp", "create", "delete", "describe", "drain", "edit",
+    "exec", "get", "label", "logs", "patch", "replace", "rollout", "scale", "set", "taint", "top",
+    "uncordon", "wait",
 ];
 
 /// Flags of theirs that come without a value.
-const SWITCHES: &[&str] = &["-A", "-i", "-it", "-t", "-w", "--ignore-daemonsets", "--overwrite", "--previous"];
+const SWITCHES: &[&str] = &[
+    "-A",
+    "-i",
+    "-it",
+    "-t",
+    "-w",
+    "--ignore-daemonsets",
+    "--overwrite",
+    "--previous",
+];
 
 /// Flags that come with a value, after `=` or as the next word.
 const WITH_VALUE: &[&str] = &[
@@ -41,7 +51,9 @@ pub(super) fn is_understood(command: &NextCommand) -> bool {
             let words = std::iter::once("kubectl-mariadb").chain(args.iter().map(String::as_str));
             cli::parse(words.map(Into::into), None).is_ok()
         }
-        NextCommand::Kubectl(args) => args.split_first().is_some_and(|(verb, rest)| is_kubectl(verb, rest)),
+        NextCommand::Kubectl(args) => args
+            .split_first()
+            .is_some_and(|(verb, rest)| is_kubectl(verb, rest)),
     }
 }
 
@@ -53,9 +65,13 @@ fn is_kubectl(verb: &str, rest: &[String]) -> bool {
             names_objects |= !word.is_empty();
             continue;
         }
-        let (flag, value) = word.split_once('=').map_or((word.as_str(), None), |(flag, value)| (flag, Some(value)));
+        let (flag, value) = word
+            .split_once('=')
+            .map_or((word.as_str(), None), |(flag, value)| (flag, Some(value)));
         if WITH_VALUE.contains(&flag) {
-            let Some(value) = value.or_else(|| words.next().map(String::as_str)) else { return false };
+            let Some(value) = value.or_else(|| words.next().map(String::as_str)) else {
+                return false;
+            };
             if flag == "-p" && serde_json::from_str::<Value>(value).is_err() {
                 return false;
             }
@@ -74,24 +90,43 @@ mod tests {
     use super::*;
 
     fn kubectl(line: &str) -> bool {
-        is_understood(&NextCommand::Kubectl(line.split(' ').map(str::to_owned).collect()))
+        is_understood(&NextCommand::Kubectl(
+            line.split(' ').map(str::to_owned).collect(),
+        ))
     }
 
     fn plugin(line: &str) -> bool {
-        is_understood(&NextCommand::Plugin(line.split(' ').map(str::to_owned).collect()))
+        is_understood(&NextCommand::Plugin(
+            line.split(' ').map(str::to_owned).collect(),
+        ))
     }
 
     #[test]
     fn what_kubectl_would_refuse_is_refused() {
-        for line in ["get pvc", "patch pv x -p {\"spec\":null}", "logs db-0 -c a --tail=50", "exec db-0 -- df -h"] {
+        for line in [
+            "get pvc",
+            "patch pv x -p {\"spec\":null}",
+            "logs db-0 -c a --tail=50",
+            "exec db-0 -- df -h",
+        ] {
             assert!(kubectl(line), "{line}");
         }
-        for line in
-            ["", "get", "gett pvc", "get pvc --all", "patch pv x -p {\"spec\":", "scale sts/db --replicas", "logs  --tail=5"]
-        {
+        for line in [
+            "",
+            "get",
+            "gett pvc",
+            "get pvc --all",
+            "patch pv x -p {\"spec\":",
+            "scale sts/db --replicas",
+            "logs  --tail=5",
+        ] {
             assert!(!kubectl(line), "{line}");
         }
-        assert!(plugin("galera recover db") && !plugin("recover db") && !plugin("pvc expand db --size MUCH"));
+        assert!(
+            plugin("galera recover db")
+                && !plugin("recover db")
+                && !plugin("pvc expand db --size MUCH")
+        );
     }
 
     /// Files below `folder` with this ending.
@@ -111,8 +146,9 @@ mod tests {
         let mut filled = String::new();
         let mut rest = line;
         // `{name}` in the text of a format.
-        while let Some((before, (what, after))) =
-            rest.split_once('{').and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
+        while let Some((before, (what, after))) = rest
+            .split_once('{')
+            .and_then(|(before, rest)| Some((before, rest.split_once('}')?)))
         {
             filled.push_str(before);
             filled.push_str(if what == "replicas" { "3" } else { "db" });
@@ -125,7 +161,11 @@ mod tests {
             "SIZE" => "20Gi".to_owned(),
             word => word.to_owned(),
         };
-        filled.split_whitespace().map(word).collect::<Vec<_>>().join(" ")
+        filled
+            .split_whitespace()
+            .map(word)
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     /// Every command of ours that stands between backquotes in an explanation, a message or a page.
@@ -139,13 +179,25 @@ mod tests {
         for path in all {
             // A line that ends in a backslash continues on the next one.
             let text = std::fs::read_to_string(&path).unwrap().replace("\\\n", "");
-            for line in text.split(concat!("`kubectl ", "mariadb ")).skip(1).filter_map(|rest| rest.split_once('`')) {
+            for line in text
+                .split(concat!("`kubectl ", "mariadb "))
+                .skip(1)
+                .filter_map(|rest| rest.split_once('`'))
+            {
                 // A quoted word may hold anything; and what a shell does with the output is not ours.
-                let line: String =
-                    line.0.split('\'').enumerate().map(|(at, part)| if at % 2 == 0 { part } else { "x" }).collect();
+                let line: String = line
+                    .0
+                    .split('\'')
+                    .enumerate()
+                    .map(|(at, part)| if at % 2 == 0 { part } else { "x" })
+                    .collect();
                 let line = filled(line.split([';', '|', '>', '&']).next().unwrap_or_default());
                 // `…`: a name of commands, not one to type.
-                if !line.contains('…') && !line.is_empty() && !line.ends_with("--help") && !plugin(&line) {
+                if !line.contains('…')
+                    && !line.is_empty()
+                    && !line.ends_with("--help")
+                    && !plugin(&line)
+                {
                     wrong.push(format!("{}: {line}", path.display()));
                 }
             }

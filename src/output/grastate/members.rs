@@ -71,7 +71,12 @@ pub struct PositionStatus {
 }
 
 pub(super) fn all(report: &GrastateReport) -> Vec<GrastateMember> {
-    report.election.candidates.iter().map(|(ordinal, candidate)| member(report, *ordinal, candidate)).collect()
+    report
+        .election
+        .candidates
+        .iter()
+        .map(|(ordinal, candidate)| member(report, *ordinal, candidate))
+        .collect()
 }
 
 fn member(report: &GrastateReport, ordinal: Ordinal, candidate: &Candidate) -> GrastateMember {
@@ -97,12 +102,18 @@ fn member(report: &GrastateReport, ordinal: Ordinal, candidate: &Candidate) -> G
             from: source(at.from).to_owned(),
         }),
         position_unknown: match &candidate.position {
-            ReportedPosition::Unknown(why) if candidate.counts() && unread.is_none() => Some(why.clone()),
+            ReportedPosition::Unknown(why) if candidate.counts() && unread.is_none() => {
+                Some(why.clone())
+            }
             _ => None,
         },
         trust: trust.to_owned(),
         because: words::because(candidate),
-        losses: candidate.losses.iter().map(|loss| words::loss(report, loss)).collect(),
+        losses: candidate
+            .losses
+            .iter()
+            .map(|loss| words::loss(report, loss))
+            .collect(),
     }
 }
 
@@ -118,7 +129,8 @@ const fn source(source: PositionSource) -> &'static str {
 impl FilesStatus {
     fn new(disk: &Disk, by_helper: bool) -> Self {
         let grastate = disk.grastate.parsed();
-        let seqno = |seqno: Option<u64>| seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+        let seqno =
+            |seqno: Option<u64>| seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
         Self {
             read_by: if by_helper { "helper" } else { "container" }.to_owned(),
             datadir: disk.datadir.clone(),

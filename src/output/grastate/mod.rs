@@ -136,7 +136,10 @@ impl GrastateScreen {
     pub fn new(report: &GrastateReport, left: &[String], flags: &OwnFlags) -> Self {
         let exit = exit(report);
         let manager = report.seen.objects.manager.operator();
-        let next = words::next(report).iter().map(|command| flags.line(command, &report.seen.target.namespace)).collect();
+        let next = words::next(report)
+            .iter()
+            .map(|command| flags.line(command, &report.seen.target.namespace))
+            .collect();
         Self {
             taken: report.seen.taken,
             namespace: report.seen.target.namespace.clone(),
@@ -144,13 +147,24 @@ impl GrastateScreen {
             exit_code: exit.code(),
             election: ElectionStatus::new(report),
             members: members::all(report),
-            operator: manager.is_some_and(|operator| operator.owns).then(|| OperatorChoiceStatus::new(report)),
-            helpers: report.helpers.iter().map(HelperStatus::new(report)).collect(),
-            stopped: report.stopped.map(|stopped| stopped_word(stopped).to_owned()),
+            operator: manager
+                .is_some_and(|operator| operator.owns)
+                .then(|| OperatorChoiceStatus::new(report)),
+            helpers: report
+                .helpers
+                .iter()
+                .map(HelperStatus::new(report))
+                .collect(),
+            stopped: report
+                .stopped
+                .map(|stopped| stopped_word(stopped).to_owned()),
             stopped_because: words::stopped(report),
             not_recovered: report.not_recovered.clone(),
             left: left.to_vec(),
-            cautions: words::cautions(report).into_iter().map(str::to_owned).collect(),
+            cautions: words::cautions(report)
+                .into_iter()
+                .map(str::to_owned)
+                .collect(),
             next,
             exit,
         }
@@ -160,15 +174,20 @@ impl GrastateScreen {
 /// After a dry run, the exit code does not depend on the election.
 fn exit(report: &GrastateReport) -> Exit {
     let denied = || {
-        report.helpers.iter().filter_map(|planned| match &planned.state {
-            HelperState::Denied(why) => Some(why),
-            _ => None,
-        })
+        report
+            .helpers
+            .iter()
+            .filter_map(|planned| match &planned.state {
+                HelperState::Denied(why) => Some(why),
+                _ => None,
+            })
     };
     match report.stopped {
         Some(HelpersNotCreated::DryRun) => Exit::Ok,
         Some(HelpersNotCreated::Declined) => Exit::Declined,
-        Some(HelpersNotCreated::Denied) if denied().any(|why| matches!(why, Why::Forbidden(_))) => Exit::Forbidden,
+        Some(HelpersNotCreated::Denied) if denied().any(|why| matches!(why, Why::Forbidden(_))) => {
+            Exit::Forbidden
+        }
         _ => election::exit(&report.election.outcome),
     }
 }
@@ -184,8 +203,12 @@ const fn stopped_word(stopped: HelpersNotCreated) -> &'static str {
 
 impl ElectionStatus {
     fn new(report: &GrastateReport) -> Self {
-        let names =
-            |ordinals: &std::collections::BTreeSet<_>| ordinals.iter().map(|ordinal| report.seen.pod_name(*ordinal)).collect();
+        let names = |ordinals: &std::collections::BTreeSet<_>| {
+            ordinals
+                .iter()
+                .map(|ordinal| report.seen.pod_name(*ordinal))
+                .collect()
+        };
         let mut status = Self {
             result: "refused".to_owned(),
             pod: None,
@@ -205,7 +228,10 @@ impl ElectionStatus {
                 status.tied = names(tied);
             }
             ElectionOutcome::Refused(reasons) => {
-                status.reasons = reasons.iter().map(|reason| words::reason(report, reason)).collect();
+                status.reasons = reasons
+                    .iter()
+                    .map(|reason| words::reason(report, reason))
+                    .collect();
             }
         }
         status
@@ -215,18 +241,25 @@ impl ElectionStatus {
 impl OperatorChoiceStatus {
     fn new(report: &GrastateReport) -> Self {
         let ordinal = match report.election.operator {
-            OperatorChoice::Forced(ordinal) | OperatorChoice::BySafe(ordinal) | OperatorChoice::BySeqno { ordinal, .. } => {
-                Some(ordinal)
-            }
+            OperatorChoice::Forced(ordinal)
+            | OperatorChoice::BySafe(ordinal)
+            | OperatorChoice::BySeqno { ordinal, .. } => Some(ordinal),
             OperatorChoice::RecoversFirst(_) => None,
         };
         let differs = match &report.election.outcome {
             // Among equals, neither choice loses data.
-            ElectionOutcome::Elected { ordinal: ours, tied } => ordinal.is_some_and(|its| its != *ours && !tied.contains(&its)),
+            ElectionOutcome::Elected {
+                ordinal: ours,
+                tied,
+            } => ordinal.is_some_and(|its| its != *ours && !tied.contains(&its)),
             ElectionOutcome::Refused(_) => ordinal.is_some(),
             ElectionOutcome::NotNeeded { .. } => false,
         };
-        Self { pod: ordinal.map(|ordinal| report.seen.pod_name(ordinal)), differs, message: words::operator(report) }
+        Self {
+            pod: ordinal.map(|ordinal| report.seen.pod_name(ordinal)),
+            differs,
+            message: words::operator(report),
+        }
     }
 }
 
@@ -240,7 +273,10 @@ impl HelperStatus {
                 HelperState::Denied(why) => ("denied", Some(why.into())),
                 HelperState::Used => ("used", None),
             };
-            let claim = |(name, writable): &(String, bool)| ClaimStatus { name: name.clone(), writable: *writable };
+            let claim = |(name, writable): &(String, bool)| ClaimStatus {
+                name: name.clone(),
+                writable: *writable,
+            };
             Self {
                 name: helper.name.clone(),
                 pod: report.seen.pod_name(helper.ordinal),
@@ -270,7 +306,11 @@ impl Screen for GrastateScreen {
 
     /// The elected pod; nothing if there is none.
     fn names(&self) -> Vec<String> {
-        self.election.pod.iter().map(|pod| format!("pod/{pod}")).collect()
+        self.election
+            .pod
+            .iter()
+            .map(|pod| format!("pod/{pod}"))
+            .collect()
     }
 
     fn exit(&self) -> Exit {

@@ -32,7 +32,10 @@ fn down() -> Snapshot {
 fn report(seen: Snapshot, positions: &[(u32, u64)]) -> GrastateReport {
     let history = "2ec812f1-e4f6-11f1-ad8a-7a5c33de3170";
     let log = |seqno: &u64| from_helper(&format!("WSREP: Recovered position: {history}:{seqno}\n"));
-    let recovered: BTreeMap<Ordinal, _> = positions.iter().map(|(ordinal, seqno)| (Ordinal(*ordinal), log(seqno))).collect();
+    let recovered: BTreeMap<Ordinal, _> = positions
+        .iter()
+        .map(|(ordinal, seqno)| (Ordinal(*ordinal), log(seqno)))
+        .collect();
     GrastateReport {
         election: elect(&seen, &recovered),
         seen,
@@ -65,7 +68,8 @@ fn every_outcome_is_a_screen_of_80_columns_and_a_document() {
     let mut half = down();
     files_of(&mut half, 2).grastate = StateFile::Empty;
     let mut unread = down();
-    unread.members.get_mut(&Ordinal(1)).unwrap().files = Fact::Unknown(Why::NotRunning("its node n2 is silent".to_owned()));
+    unread.members.get_mut(&Ordinal(1)).unwrap().files =
+        Fact::Unknown(Why::NotRunning("its node n2 is silent".to_owned()));
     let half = report(half, &[(0, 18), (1, 17)]);
     let unread = report(unread, &[(0, 18), (2, 18)]);
     let not_needed = report(healthy_galera(), &[]);
@@ -79,7 +83,10 @@ fn every_outcome_is_a_screen_of_80_columns_and_a_document() {
     ] {
         checked(&report);
         let screen = text(&report, 80, false);
-        assert!(screen.lines().all(|line| line.chars().count() <= 80), "{screen}");
+        assert!(
+            screen.lines().all(|line| line.chars().count() <= 80),
+            "{screen}"
+        );
         insta::assert_snapshot!(name, screen);
     }
 }
@@ -102,8 +109,15 @@ fn the_operators_choice_is_shown_if_it_differs() {
     };
     report.seen.objects.manager = Manager::Operator(Box::new(operator));
     let operator = checked(&report).operator.unwrap();
-    assert_eq!((operator.pod.as_deref(), operator.differs), (Some("db-2"), true));
-    assert!(text(&report, 80, false).contains("this differs from the"), "{}", text(&report, 80, false));
+    assert_eq!(
+        (operator.pod.as_deref(), operator.differs),
+        (Some("db-2"), true)
+    );
+    assert!(
+        text(&report, 80, false).contains("this differs from the"),
+        "{}",
+        text(&report, 80, false)
+    );
 }
 
 #[test]
@@ -115,17 +129,31 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
     for kind in [HelperKind::Inspect, HelperKind::Recover] {
         let set = &report.seen.objects.stateful_set;
         let pod = report.seen.members[&Ordinal(1)].pod.as_ref();
-        let helper = Template { set, template: &template }.helper(Ordinal(1), kind, pod, Some("/var/lib/mysql")).unwrap();
+        let helper = Template {
+            set,
+            template: &template,
+        }
+        .helper(Ordinal(1), kind, pod, Some("/var/lib/mysql"))
+        .unwrap();
         let mut out = Styled::new(true, Some(80), false);
         question(&report.seen.target, std::slice::from_ref(&helper), &mut out);
         questions.push_str(&out.paint(false));
         let denied = HelperState::Denied(Why::Failed("exceeded quota".to_owned()));
-        report.helpers.push(PlannedHelper { helper, state: denied });
+        report.helpers.push(PlannedHelper {
+            helper,
+            state: denied,
+        });
     }
     insta::assert_snapshot!("questions", questions);
     report.stopped = Some(HelpersNotCreated::Denied);
     let answer = checked(&report);
-    assert_eq!(answer.helpers[0].claims, [ClaimStatus { name: "data-db-1".to_owned(), writable: false }]);
+    assert_eq!(
+        answer.helpers[0].claims,
+        [ClaimStatus {
+            name: "data-db-1".to_owned(),
+            writable: false
+        }]
+    );
     assert!(answer.helpers[1].claims[0].writable);
     assert_eq!(answer.exit(), Exit::Unobserved);
 }
@@ -133,5 +161,8 @@ fn planned_helpers_are_in_the_document_and_their_question_says_what_they_do() {
 #[test]
 fn a_wide_screen_has_whole_uuids() {
     let screen = text(&report(down(), &[(0, 1), (1, 1), (2, 1)]), 200, true);
-    assert!(screen.contains("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170") && screen.contains("DATADIR"), "{screen}");
+    assert!(
+        screen.contains("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170") && screen.contains("DATADIR"),
+        "{screen}"
+    );
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::carry_out::grastate::{GrastateReport, HelpersNotCreated};
 use crate::decide::election::{
-    Bar, Candidate, CandidateLoss, ElectionOutcome, NoElectionReason, OperatorChoice, PositionSource, Trust, exit,
+    Bar, Candidate, CandidateLoss, ElectionOutcome, NoElectionReason, OperatorChoice,
+    PositionSource, Trust, exit,
 };
 use crate::decide::finding::{NextCommand, Rule};
 use crate::decide::helper::HelperKind;
@@ -17,7 +18,10 @@ use super::{ElectionReasonStatus, plugin};
 
 /// `db-0`, `db-0 and db-1`, `db-0, db-1 and db-2`.
 fn names(report: &GrastateReport, ordinals: &BTreeSet<Ordinal>) -> String {
-    let names: Vec<String> = ordinals.iter().map(|ordinal| report.seen.pod_name(*ordinal)).collect();
+    let names: Vec<String> = ordinals
+        .iter()
+        .map(|ordinal| report.seen.pod_name(*ordinal))
+        .collect();
     match names.split_last() {
         None => String::new(),
         Some((last, [])) => last.clone(),
@@ -45,17 +49,23 @@ pub(super) fn outcome(report: &GrastateReport) -> String {
             let at = election.candidates[ordinal].at();
             let seqno = at.map_or_else(String::new, |at| format!(" with seqno {}", at.seqno));
             if tied.is_empty() && election.candidates.len() > 1 {
-                format!("{pod} can be bootstrapped: it is the most advanced member{seqno}, and no known data is lost")
+                format!(
+                    "{pod} can be bootstrapped: it is the most advanced member{seqno}, and no known data is lost"
+                )
             } else if tied.is_empty() {
                 format!("{pod} can be bootstrapped{seqno}: it is the only member")
             } else {
                 let others = names(report, tied);
-                format!("{pod} can be bootstrapped{seqno}: a tie with {others}, so that none of them loses known data")
+                format!(
+                    "{pod} can be bootstrapped{seqno}: a tie with {others}, so that none of them loses known data"
+                )
             }
         }
         ElectionOutcome::Refused(reasons) => {
             let settled = exit(&election.outcome) == Exit::Refused;
-            let first = reasons.first().map_or_else(String::new, |first| reason(report, first).message);
+            let first = reasons
+                .first()
+                .map_or_else(String::new, |first| reason(report, first).message);
             if settled {
                 format!("no member can be bootstrapped: {first}")
             } else {
@@ -67,16 +77,34 @@ pub(super) fn outcome(report: &GrastateReport) -> String {
 
 pub(super) fn reason(report: &GrastateReport, reason: &NoElectionReason) -> ElectionReasonStatus {
     let list = |ordinals: &BTreeSet<Ordinal>| names(report, ordinals);
-    let of = |ordinals: &BTreeSet<Ordinal>| ordinals.iter().map(|ordinal| report.seen.pod_name(*ordinal)).collect();
-    let status = |word: &str, pods, message: String| ElectionReasonStatus { reason: word.to_owned(), pods, message };
+    let of = |ordinals: &BTreeSet<Ordinal>| {
+        ordinals
+            .iter()
+            .map(|ordinal| report.seen.pod_name(*ordinal))
+            .collect()
+    };
+    let status = |word: &str, pods, message: String| ElectionReasonStatus {
+        reason: word.to_owned(),
+        pods,
+        message,
+    };
     match reason {
-        NoElectionReason::VolumesUnseen(why) => {
-            status("VolumesUnseen", Vec::new(), format!("the volumes could not be listed ({why})"))
-        }
+        NoElectionReason::VolumesUnseen(why) => status(
+            "VolumesUnseen",
+            Vec::new(),
+            format!("the volumes could not be listed ({why})"),
+        ),
         NoElectionReason::MayBePrimary(whys) => {
             let who: BTreeSet<Ordinal> = whys.keys().copied().collect();
             let server = verb(&who, "the server of", "the servers of");
-            status("MayBePrimary", of(&who), format!("{server} {} could not be queried and may be Primary", list(&who)))
+            status(
+                "MayBePrimary",
+                of(&who),
+                format!(
+                    "{server} {} could not be queried and may be Primary",
+                    list(&who)
+                ),
+            )
         }
         NoElectionReason::Unread(whys) => {
             let who: BTreeSet<Ordinal> = whys.keys().copied().collect();
@@ -88,18 +116,28 @@ pub(super) fn reason(report: &GrastateReport, reason: &NoElectionReason) -> Elec
             status("Unread", of(&who), message)
         }
         NoElectionReason::Histories(histories) => {
-            let held: Vec<String> =
-                histories.iter().map(|(uuid, who)| format!("{} by {}", short(&uuid.to_string()), list(who))).collect();
+            let held: Vec<String> = histories
+                .iter()
+                .map(|(uuid, who)| format!("{} by {}", short(&uuid.to_string()), list(who)))
+                .collect();
             let who: BTreeSet<Ordinal> = histories.values().flatten().copied().collect();
-            let message =
-                format!("there are {} state UUIDs ({}), and only the data of one can be kept", histories.len(), held.join(", "));
+            let message = format!(
+                "there are {} state UUIDs ({}), and only the data of one can be kept",
+                histories.len(),
+                held.join(", ")
+            );
             status("Histories", of(&who), message)
         }
         NoElectionReason::PositionUnknown(who) => {
             let message = format!("the position of {} is unknown", list(who));
             status("PositionUnknown", of(who), message)
         }
-        NoElectionReason::DistrustedAhead { ordinals, best, from, to } => {
+        NoElectionReason::DistrustedAhead {
+            ordinals,
+            best,
+            from,
+            to,
+        } => {
             let best = report.seen.pod_name(*best);
             let message = format!(
                 "{} must not be used, but {} data that {best}, the most advanced of the others, lacks: {}",
@@ -109,27 +147,52 @@ pub(super) fn reason(report: &GrastateReport, reason: &NoElectionReason) -> Elec
             );
             status("DistrustedAhead", of(ordinals), message)
         }
-        NoElectionReason::NoneComplete if report.election.candidates.is_empty() => {
-            status("NobodyWhole", Vec::new(), "the StatefulSet has no volume and no replicas".to_owned())
-        }
-        NoElectionReason::NoneComplete => status("NobodyWhole", Vec::new(), "no data directory is complete and valid".to_owned()),
+        NoElectionReason::NoneComplete if report.election.candidates.is_empty() => status(
+            "NobodyWhole",
+            Vec::new(),
+            "the StatefulSet has no volume and no replicas".to_owned(),
+        ),
+        NoElectionReason::NoneComplete => status(
+            "NobodyWhole",
+            Vec::new(),
+            "no data directory is complete and valid".to_owned(),
+        ),
     }
 }
 
 fn write_sets(from: u64, to: u64) -> String {
-    if from == to { format!("write set {to}") } else { format!("write sets {from} to {to} (at most {})", to - from + 1) }
+    if from == to {
+        format!("write set {to}")
+    } else {
+        format!("write sets {from} to {to} (at most {})", to - from + 1)
+    }
 }
 
 pub(super) fn loss(report: &GrastateReport, loss: &CandidateLoss) -> String {
     match loss {
         CandidateLoss::WriteSets { of, from, to } => {
-            format!("{}, which only {} {}", write_sets(*from, *to), names(report, of), verb(of, "has", "have"))
+            format!(
+                "{}, which only {} {}",
+                write_sets(*from, *to),
+                names(report, of),
+                verb(of, "has", "have")
+            )
         }
         CandidateLoss::History { uuid, of } => {
-            format!("all data that {} with state UUID {}", holds(report, of), short(&uuid.to_string()))
+            format!(
+                "all data that {} with state UUID {}",
+                holds(report, of),
+                short(&uuid.to_string())
+            )
         }
-        CandidateLoss::Unknown { of } => format!("whatever only {}: their positions are unknown", holds(report, of))
-            .replace("their positions are", verb(of, "its position is", "their positions are")),
+        CandidateLoss::Unknown { of } => format!(
+            "whatever only {}: their positions are unknown",
+            holds(report, of)
+        )
+        .replace(
+            "their positions are",
+            verb(of, "its position is", "their positions are"),
+        ),
     }
 }
 
@@ -148,13 +211,23 @@ pub(super) fn because(candidate: &Candidate) -> Vec<String> {
 
 fn bar(bar: &Bar) -> String {
     match bar {
-        Bar::HalfCopy(marks) => format!("its SST was interrupted, so its data is incomplete ({})", marks.join(", ")),
-        Bar::EmptyGrastate => "its first SST was never completed: grastate.dat has 0 bytes".to_owned(),
+        Bar::HalfCopy(marks) => format!(
+            "its SST was interrupted, so its data is incomplete ({})",
+            marks.join(", ")
+        ),
+        Bar::EmptyGrastate => {
+            "its first SST was never completed: grastate.dat has 0 bytes".to_owned()
+        }
         Bar::ZeroUuid => "zero UUID: Galera has marked its data as invalid".to_owned(),
-        Bar::NoGrastate => "it has a database but no grastate.dat, and Galera would treat it as safe to bootstrap".to_owned(),
+        Bar::NoGrastate => {
+            "it has a database but no grastate.dat, and Galera would treat it as safe to bootstrap"
+                .to_owned()
+        }
         Bar::DamagedGrastate(problem) => format!("its grastate.dat is damaged: {problem}"),
         Bar::NoDatabase => "it has no database".to_owned(),
-        Bar::WithoutGalera => "its server runs without Galera, so its data changes independently".to_owned(),
+        Bar::WithoutGalera => {
+            "its server runs without Galera, so its data changes independently".to_owned()
+        }
     }
 }
 
@@ -183,7 +256,10 @@ pub(super) fn operator(report: &GrastateReport) -> String {
             report.seen.pod_name(*ordinal)
         ),
         OperatorChoice::RecoversFirst(who) => {
-            format!("mariadb-operator would first scale the StatefulSet to 0 and recover the position of {}", names(report, who))
+            format!(
+                "mariadb-operator would first scale the StatefulSet to 0 and recover the position of {}",
+                names(report, who)
+            )
         }
     }
 }
@@ -194,13 +270,23 @@ pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
     let again = |more: &[&str]| plugin(&[&["galera", "grastate", name], more].concat());
     let explain = |rule: &Rule| plugin(&["explain", rule.code]);
     if matches!(report.stopped, Some(HelpersNotCreated::NoTerminal)) {
-        let recovers = report.helpers.iter().any(|planned| planned.helper.kind == HelperKind::Recover);
-        return vec![if recovers { again(&["--recover-positions", "--yes"]) } else { again(&["--yes"]) }];
+        let recovers = report
+            .helpers
+            .iter()
+            .any(|planned| planned.helper.kind == HelperKind::Recover);
+        return vec![if recovers {
+            again(&["--recover-positions", "--yes"])
+        } else {
+            again(&["--yes"])
+        }];
     }
     let reasons = match &report.election.outcome {
         ElectionOutcome::NotNeeded { .. } => return vec![plugin(&["status", name])],
         ElectionOutcome::Elected { .. } => {
-            let (objects, members) = (&report.seen.objects, report.election.candidates.len().to_string());
+            let (objects, members) = (
+                &report.seen.objects,
+                report.election.candidates.len().to_string(),
+            );
             let is_unsized = objects.stateful_set.replicas == 0 && objects.manager.view().is_none();
             let recover = ["galera", "recover", name, "--replicas", &members];
             return vec![plugin(if is_unsized { &recover } else { &recover[..3] })];
@@ -208,14 +294,22 @@ pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
         ElectionOutcome::Refused(reasons) => reasons,
     };
     let mut next = Vec::new();
-    if reasons.iter().any(|reason| matches!(reason, NoElectionReason::Histories(_))) {
-        next.push(explain(&rules::galera::HISTORIES_ON_DISK));
-    } else if reasons
+    if reasons
         .iter()
-        .any(|reason| matches!(reason, NoElectionReason::DistrustedAhead { .. } | NoElectionReason::NoneComplete))
+        .any(|reason| matches!(reason, NoElectionReason::Histories(_)))
     {
+        next.push(explain(&rules::galera::HISTORIES_ON_DISK));
+    } else if reasons.iter().any(|reason| {
+        matches!(
+            reason,
+            NoElectionReason::DistrustedAhead { .. } | NoElectionReason::NoneComplete
+        )
+    }) {
         next.push(explain(&rules::galera::DISTRUSTED));
-    } else if matches!(report.stopped, Some(HelpersNotCreated::DryRun | HelpersNotCreated::Declined)) {
+    } else if matches!(
+        report.stopped,
+        Some(HelpersNotCreated::DryRun | HelpersNotCreated::Declined)
+    ) {
         next.push(again(&[]));
     } else if report.election.all_read() && !report.election.to_recover().is_empty() {
         next.push(again(&["--recover-positions"]));
@@ -227,10 +321,14 @@ pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
 
 /// Cautions that belong to what was decided.
 pub(super) fn cautions(report: &GrastateReport) -> Vec<&'static str> {
-    let ElectionOutcome::Elected { tied, .. } = &report.election.outcome else { return Vec::new() };
+    let ElectionOutcome::Elected { tied, .. } = &report.election.outcome else {
+        return Vec::new();
+    };
     let mut cautions = Vec::new();
     let recovered = |candidate: &Candidate| {
-        candidate.at().is_some_and(|at| matches!(at.from, PositionSource::Recovery | PositionSource::StartLog))
+        candidate.at().is_some_and(|at| {
+            matches!(at.from, PositionSource::Recovery | PositionSource::StartLog)
+        })
     };
     if report.election.candidates.values().any(recovered) {
         cautions.push(
@@ -246,7 +344,12 @@ pub(super) fn cautions(report: &GrastateReport) -> Vec<&'static str> {
         cautions.push("the StatefulSet is scaled to 0: members with a higher ordinal and a deleted PVC cannot be seen");
     }
     let runs = |disk: &Disk| disk.process != ServerProcess::None;
-    if report.seen.members.values().any(|member| member.files.known().is_ok_and(runs)) {
+    if report
+        .seen
+        .members
+        .values()
+        .any(|member| member.files.known().is_ok_and(runs))
+    {
         cautions.push("servers still run on some of these data directories: the files may change at each start");
     }
     cautions
@@ -255,16 +358,24 @@ pub(super) fn cautions(report: &GrastateReport) -> Vec<&'static str> {
 /// Why helper pods were not created, and which flag would help.
 pub(super) fn stopped(report: &GrastateReport) -> Option<String> {
     let count = report.helpers.len();
-    let pods = if count == 1 { "one helper pod" } else { "helper pods" };
+    let pods = if count == 1 {
+        "one helper pod"
+    } else {
+        "helper pods"
+    };
     match report.stopped? {
-        HelpersNotCreated::DryRun => Some(format!("dry run: {pods} would be created; nothing was changed")),
-        HelpersNotCreated::Denied => {
-            Some(format!("{pods} would be required, but the API server would not accept all of them: none was created"))
-        }
-        HelpersNotCreated::Declined => Some(format!("{pods} would be required, but you answered no: none was created")),
-        HelpersNotCreated::NoTerminal => {
-            Some(format!("{pods} would be required, but confirmation requires a terminal: add --yes to create them"))
-        }
+        HelpersNotCreated::DryRun => Some(format!(
+            "dry run: {pods} would be created; nothing was changed"
+        )),
+        HelpersNotCreated::Denied => Some(format!(
+            "{pods} would be required, but the API server would not accept all of them: none was created"
+        )),
+        HelpersNotCreated::Declined => Some(format!(
+            "{pods} would be required, but you answered no: none was created"
+        )),
+        HelpersNotCreated::NoTerminal => Some(format!(
+            "{pods} would be required, but confirmation requires a terminal: add --yes to create them"
+        )),
     }
 }
 

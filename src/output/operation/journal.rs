@@ -90,11 +90,20 @@ impl JournalStatus {
     pub fn new(target: &Target, journal: &journal::Journal, flags: &OwnFlags) -> Self {
         let current = journal.current.as_ref().map(current);
         let line = |verb: &[&str]| {
-            let words = ["operation", verb[0], &target.name].into_iter().chain(verb[1..].iter().copied());
-            flags.line(&NextCommand::Plugin(words.map(str::to_owned).collect()), &target.namespace)
+            let words = ["operation", verb[0], &target.name]
+                .into_iter()
+                .chain(verb[1..].iter().copied());
+            flags.line(
+                &NextCommand::Plugin(words.map(str::to_owned).collect()),
+                &target.namespace,
+            )
         };
         let next = current.as_ref().map_or_else(Vec::new, |current| {
-            let abort: &[&str] = if current.can_abort && !current.aborting { &["abort"] } else { &["abort", "--give-up"] };
+            let abort: &[&str] = if current.can_abort && !current.aborting {
+                &["abort"]
+            } else {
+                &["abort", "--give-up"]
+            };
             vec![line(&["resume"]), line(abort)]
         });
         Self {
@@ -105,7 +114,10 @@ impl JournalStatus {
                 at: stopped.at,
                 by: stopped.by.clone(),
                 last: stopped.last.pod(&target.name),
-                position: stopped.positions.get(&stopped.last).map(|closed| closed.told()),
+                position: stopped
+                    .positions
+                    .get(&stopped.last)
+                    .map(|closed| closed.told()),
                 replicas: stopped.range.replicas,
             }),
             history: journal.history.iter().map(past).collect(),
@@ -114,16 +126,37 @@ impl JournalStatus {
     }
 
     fn operation(&self, current: &CurrentOperation, out: &mut Styled) {
-        let verb = if current.aborting { format!("{}, being reverted", current.operation) } else { current.operation.clone() };
+        let verb = if current.aborting {
+            format!("{}, being reverted", current.operation)
+        } else {
+            current.operation.clone()
+        };
         let holder = current.holder.as_deref().map_or_else(
             || "not being carried out now".to_owned(),
-            |who| format!("carried out by {who}, last heartbeat {:.0}", current.renewed),
+            |who| {
+                format!(
+                    "carried out by {who}, last heartbeat {:.0}",
+                    current.renewed
+                )
+            },
         );
         out.line(Label::Warning, format!("unfinished: {verb}"));
-        out.hanging(vec![Span::plain("  ")], Label::Plain, &format!("started {:.0}; {holder}", current.started));
+        out.hanging(
+            vec![Span::plain("  ")],
+            Label::Plain,
+            &format!("started {:.0}; {holder}", current.started),
+        );
         for step in &current.steps {
-            let label = if step.state == "open" { Label::Faint } else { Label::Plain };
-            out.hanging(vec![Span::new(label, format!("  {:<6} ", step.state))], label, &step.does);
+            let label = if step.state == "open" {
+                Label::Faint
+            } else {
+                Label::Plain
+            };
+            out.hanging(
+                vec![Span::new(label, format!("  {:<6} ", step.state))],
+                label,
+                &step.does,
+            );
         }
         for next in &self.next {
             out.plain("  → ").line(Label::Command, next.as_str());
@@ -138,8 +171,16 @@ fn current(operation: &journal::Operation) -> CurrentOperation {
         does: operation.describe_step(&step.id).to_owned(),
     });
     let is_begun = |id: &str| operation.begun.iter().any(|step| step.id == id);
-    let open = operation.plan.steps.iter().filter(|step| !operation.aborting && !is_begun(&step.id));
-    let open = open.map(|step| StepStatus { id: step.id.clone(), state: "open".to_owned(), does: step.say.clone() });
+    let open = operation
+        .plan
+        .steps
+        .iter()
+        .filter(|step| !operation.aborting && !is_begun(&step.id));
+    let open = open.map(|step| StepStatus {
+        id: step.id.clone(),
+        state: "open".to_owned(),
+        does: step.say.clone(),
+    });
     CurrentOperation {
         operation: operation.goal.verb().to_owned(),
         aborting: operation.aborting,
@@ -180,18 +221,33 @@ impl Screen for JournalStatus {
     fn screen(&self, _wide: bool, out: &mut Styled) {
         match &self.current {
             Some(current) => self.operation(current, out),
-            None => out.line(Label::Plain, format!("{}: no operation is unfinished", self.name)),
+            None => out.line(
+                Label::Plain,
+                format!("{}: no operation is unfinished", self.name),
+            ),
         }
         if let Some(stopped) = &self.stopped {
             let position = stopped.position.as_deref().unwrap_or("not read");
-            let text = format!("stopped {:.0} by {}; {} stopped last: {position}", stopped.at, stopped.by, stopped.last);
+            let text = format!(
+                "stopped {:.0} by {}; {} stopped last: {position}",
+                stopped.at, stopped.by, stopped.last
+            );
             out.hanging(Vec::new(), Label::Plain, &text);
         }
         if !self.history.is_empty() {
-            let columns = ["ENDED", "OPERATION", "OUTCOME", "STEPS", "BY"].map(|head| Column { head, yields: 0 });
+            let columns = ["ENDED", "OPERATION", "OUTCOME", "STEPS", "BY"]
+                .map(|head| Column { head, yields: 0 });
             let row = |past: &PastStatus| {
                 let steps = past.steps.to_string();
-                [&format!("{:.0}", past.ended), &past.operation, outcome(past), &steps, &past.by].map(Span::plain).to_vec()
+                [
+                    &format!("{:.0}", past.ended),
+                    &past.operation,
+                    outcome(past),
+                    &steps,
+                    &past.by,
+                ]
+                .map(Span::plain)
+                .to_vec()
             };
             out.table(&columns, &self.history.iter().map(row).collect::<Vec<_>>());
         }
@@ -219,21 +275,38 @@ impl Screen for JournalList {
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
         if self.items.is_empty() {
-            out.line(Label::Plain, "No operation has been started in this namespace.");
+            out.line(
+                Label::Plain,
+                "No operation has been started in this namespace.",
+            );
             return;
         }
         let columns = ["NAME", "OPERATION", "STATE", "BY"].map(|head| Column { head, yields: 0 });
         let row = |journal: &JournalStatus| {
             let (operation, state, by) = match (&journal.current, journal.history.first()) {
                 (Some(current), _) => {
-                    let done = current.steps.iter().filter(|step| step.state == "done").count();
+                    let done = current
+                        .steps
+                        .iter()
+                        .filter(|step| step.state == "done")
+                        .count();
                     let state = format!("unfinished, {done} of {} steps", current.steps.len());
-                    (current.operation.as_str(), state, current.holder.clone().unwrap_or_else(|| "–".to_owned()))
+                    (
+                        current.operation.as_str(),
+                        state,
+                        current.holder.clone().unwrap_or_else(|| "–".to_owned()),
+                    )
                 }
-                (None, Some(past)) => (past.operation.as_str(), outcome(past).to_owned(), past.by.clone()),
+                (None, Some(past)) => (
+                    past.operation.as_str(),
+                    outcome(past).to_owned(),
+                    past.by.clone(),
+                ),
                 (None, None) => ("–", "–".to_owned(), "–".to_owned()),
             };
-            [journal.name.as_str(), operation, &state, &by].map(Span::plain).to_vec()
+            [journal.name.as_str(), operation, &state, &by]
+                .map(Span::plain)
+                .to_vec()
         };
         out.table(&columns, &self.items.iter().map(row).collect::<Vec<_>>());
     }

@@ -80,15 +80,31 @@ pub struct ServerCheck {
 
 impl From<&Scorecard> for CheckedServer {
     fn from(card: &Scorecard) -> Self {
-        let checks = card.checks.iter().map(|(name, result)| ServerCheck { name, result: result.clone() }).collect();
-        Self { pod: card.pod.clone(), role: card.role, checks }
+        let checks = card
+            .checks
+            .iter()
+            .map(|(name, result)| ServerCheck {
+                name,
+                result: result.clone(),
+            })
+            .collect();
+        Self {
+            pod: card.pod.clone(),
+            role: card.role,
+            checks,
+        }
     }
 }
 
 impl Planned {
     /// `answers`: the response of the API server to each step, if it was queried.
     #[must_use]
-    pub fn new(target: &Target, goal: Goal, plan: &Plan, answers: Option<&[Option<String>]>) -> Self {
+    pub fn new(
+        target: &Target,
+        goal: Goal,
+        plan: &Plan,
+        answers: Option<&[Option<String>]>,
+    ) -> Self {
         let step = |(number, step): (usize, &Step)| PlannedStep {
             id: step.id.clone(),
             does: step.say.clone(),
@@ -114,21 +130,40 @@ impl Planned {
         for server in &self.servers {
             out.line(Label::Heading, format!("{}, {}", server.pod, server.role));
             for check in &server.checks {
-                out.hanging(vec![Span::new(Label::Faint, format!("  {:<14}", check.name))], Label::Plain, &check.result);
+                out.hanging(
+                    vec![Span::new(Label::Faint, format!("  {:<14}", check.name))],
+                    Label::Plain,
+                    &check.result,
+                );
             }
             out.line(Label::Plain, "");
         }
-        out.line(Label::Heading, format!("{} {}", self.operation, self.pod.as_ref().unwrap_or(&self.name)));
+        out.line(
+            Label::Heading,
+            format!(
+                "{} {}",
+                self.operation,
+                self.pod.as_ref().unwrap_or(&self.name)
+            ),
+        );
         let width = self.steps.len().to_string().len();
         for (number, step) in self.steps.iter().enumerate() {
             let first = Span::plain(format!("  {:>width$}  ", number + 1));
             out.hanging(vec![first], Label::Plain, &step.does);
             let indent = " ".repeat(width + 4);
             if step.no_return {
-                out.hanging(vec![Span::plain(indent.clone())], Label::Warning, "irreversible: cannot be undone after this step");
+                out.hanging(
+                    vec![Span::plain(indent.clone())],
+                    Label::Warning,
+                    "irreversible: cannot be undone after this step",
+                );
             }
             if let Some(server) = &step.server {
-                out.hanging(vec![Span::plain(indent)], Label::Faint, &format!("API server: {server}"));
+                out.hanging(
+                    vec![Span::plain(indent)],
+                    Label::Faint,
+                    &format!("API server: {server}"),
+                );
             }
         }
         for loss in &self.losses {
@@ -183,7 +218,13 @@ pub struct Ended {
 
 impl Ended {
     #[must_use]
-    pub fn new(target: &Target, operation: &str, outcome: &str, exit: Exit, message: impl Into<String>) -> Self {
+    pub fn new(
+        target: &Target,
+        operation: &str,
+        outcome: &str,
+        exit: Exit,
+        message: impl Into<String>,
+    ) -> Self {
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
@@ -267,12 +308,22 @@ impl Progress {
             message: message.to_owned(),
         };
         match event {
-            OperationEvent::Begins { number, total, step } => {
-                Self { step: Some(step.id.clone()), number: Some(*number), total: Some(*total), ..plain("begins", &step.say) }
-            }
+            OperationEvent::Begins {
+                number,
+                total,
+                step,
+            } => Self {
+                step: Some(step.id.clone()),
+                number: Some(*number),
+                total: Some(*total),
+                ..plain("begins", &step.say)
+            },
             OperationEvent::Waits { why } => plain("waits", why),
             OperationEvent::Again { why } => plain("again", why),
-            OperationEvent::WillStop => plain("willStop", "stopping after this step; press Ctrl-C again to exit at once"),
+            OperationEvent::WillStop => plain(
+                "willStop",
+                "stopping after this step; press Ctrl-C again to exit at once",
+            ),
         }
     }
 
@@ -292,7 +343,11 @@ impl Progress {
     fn parts(&self) -> (Span, Label, String) {
         let (indent, message) = (Span::plain("      "), self.message.clone());
         match (self.number.zip(self.total), self.event.as_str()) {
-            (Some((number, total)), _) => (Span::new(Label::Heading, format!("[{number}/{total}] ")), Label::Plain, message),
+            (Some((number, total)), _) => (
+                Span::new(Label::Heading, format!("[{number}/{total}] ")),
+                Label::Plain,
+                message,
+            ),
             (None, "waits") => (indent, Label::Faint, format!("waiting: {message}")),
             (None, "again") => (indent, Label::Warning, format!("checking again: {message}")),
             (None, _) => (Span::plain(""), Label::Warning, message),

@@ -41,7 +41,11 @@ impl Refused {
             title: refusal.rule.title.to_owned(),
             message: refusal.summary.clone(),
             evidence: refusal.because.clone(),
-            next: refusal.by_hand.iter().map(|command| flags.line(command, &target.namespace)).collect(),
+            next: refusal
+                .by_hand
+                .iter()
+                .map(|command| flags.line(command, &target.namespace))
+                .collect(),
             unfinished,
             exit_code: Exit::Refused.code(),
         }
@@ -52,7 +56,10 @@ impl Screen for Refused {
     const KIND: &'static str = "Refusal";
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
-        let first = vec![Span::new(Label::Error, "refused "), Span::new(Label::Heading, format!("{} ", self.code))];
+        let first = vec![
+            Span::new(Label::Error, "refused "),
+            Span::new(Label::Heading, format!("{} ", self.code)),
+        ];
         out.hanging(first, Label::Plain, &self.message);
         for evidence in &self.evidence {
             out.hanging(vec![Span::plain("  ")], Label::Faint, evidence);
@@ -60,8 +67,15 @@ impl Screen for Refused {
         for next in &self.next {
             out.plain("  → ").line(Label::Command, next.as_str());
         }
-        let state = if self.unfinished { "The operation is unfinished." } else { "Nothing was changed." };
-        out.plain(state).plain(" Why: ").line(Label::Command, format!("kubectl mariadb explain {}", self.code));
+        let state = if self.unfinished {
+            "The operation is unfinished."
+        } else {
+            "Nothing was changed."
+        };
+        out.plain(state).plain(" Why: ").line(
+            Label::Command,
+            format!("kubectl mariadb explain {}", self.code),
+        );
     }
 
     fn names(&self) -> Vec<String> {

@@ -99,13 +99,21 @@ pub struct RunError {
 
 impl From<&Failure> for RunError {
     fn from(failure: &Failure) -> Self {
-        Self { reason: failure.kind.reason(), message: failure.message.clone(), hint: failure.hint.clone() }
+        Self {
+            reason: failure.kind.reason(),
+            message: failure.message.clone(),
+            hint: failure.hint.clone(),
+        }
     }
 }
 
 impl From<&Warning> for ServerMessage {
     fn from(warning: &Warning) -> Self {
-        Self { level: warning.level.clone(), code: warning.code, message: warning.message.clone() }
+        Self {
+            level: warning.level.clone(),
+            code: warning.code,
+            message: warning.message.clone(),
+        }
     }
 }
 
@@ -167,7 +175,11 @@ impl SqlDocument {
             }
             Syntax::Yaml => {
                 let head = if first { "\n" } else { "" };
-                write!(out, "{head}- statement: {text}\n  line: {}\n  resultSets:", statement.line)
+                write!(
+                    out,
+                    "{head}- statement: {text}\n  line: {}\n  resultSets:",
+                    statement.line
+                )
             }
             Syntax::Lines => {
                 self.summary.push(StatementResult {
@@ -194,7 +206,12 @@ impl SqlDocument {
         let first = self.at != In::Rows;
         self.at = In::Rows;
         let _ = match self.syntax {
-            Syntax::Json => write!(out, "{}\n            {}", if first { "" } else { "," }, list(row)),
+            Syntax::Json => write!(
+                out,
+                "{}\n            {}",
+                if first { "" } else { "," },
+                list(row)
+            ),
             Syntax::Yaml => write!(out, "\n    - {}", list(row)),
             Syntax::Lines => {
                 let row = SqlRow {
@@ -204,7 +221,11 @@ impl SqlDocument {
                     columns: &self.columns,
                     values: row,
                 };
-                let line = crate::output::structured::text(crate::cli::global::Format::Jsonl, ROW_KIND, &row);
+                let line = crate::output::structured::text(
+                    crate::cli::global::Format::Jsonl,
+                    ROW_KIND,
+                    &row,
+                );
                 out.push_str(&line.unwrap_or_default());
                 Ok(())
             }
@@ -218,14 +239,22 @@ impl SqlDocument {
         let out = &mut page.stdout;
         let rows = self.rows;
         let _ = match (self.syntax, self.at) {
-            (Syntax::Json, In::Rows) => write!(out, "\n          ],\n          \"rowCount\": {rows}\n        }}"),
+            (Syntax::Json, In::Rows) => write!(
+                out,
+                "\n          ],\n          \"rowCount\": {rows}\n        }}"
+            ),
             (Syntax::Json, _) => write!(out, "],\n          \"rowCount\": {rows}\n        }}"),
             (Syntax::Yaml, In::Rows) => write!(out, "\n    rowCount: {rows}"),
             (Syntax::Yaml, _) => write!(out, " []\n    rowCount: {rows}"),
             (Syntax::Lines, at) => {
-                let columns = (at != In::Set || !self.columns.is_empty()).then(|| self.columns.clone());
+                let columns =
+                    (at != In::Set || !self.columns.is_empty()).then(|| self.columns.clone());
                 if let Some(statement) = self.summary.last_mut() {
-                    statement.result_sets.push(ResultSet { columns, rows: None, row_count: rows });
+                    statement.result_sets.push(ResultSet {
+                        columns,
+                        rows: None,
+                        row_count: rows,
+                    });
                 }
                 Ok(())
             }
@@ -261,16 +290,28 @@ impl SqlDocument {
         let _ = match self.syntax {
             Syntax::Json => {
                 let end = if none { "]" } else { "\n  ]" };
-                writeln!(out, "{end},\n  \"error\": {},\n  \"exitCode\": {exit_code}\n}}", value(&error))
+                writeln!(
+                    out,
+                    "{end},\n  \"error\": {},\n  \"exitCode\": {exit_code}\n}}",
+                    value(&error)
+                )
             }
             Syntax::Yaml => {
                 let end = if none { " []\n" } else { "" };
                 writeln!(out, "{end}error: {}\nexitCode: {exit_code}", value(&error))
             }
             Syntax::Lines => {
-                let result =
-                    SqlResult { server: self.server.clone(), statements: std::mem::take(&mut self.summary), error, exit_code };
-                let line = crate::output::structured::text(crate::cli::global::Format::Jsonl, KIND, &result);
+                let result = SqlResult {
+                    server: self.server.clone(),
+                    statements: std::mem::take(&mut self.summary),
+                    error,
+                    exit_code,
+                };
+                let line = crate::output::structured::text(
+                    crate::cli::global::Format::Jsonl,
+                    KIND,
+                    &result,
+                );
                 out.push_str(&line.unwrap_or_default());
                 Ok(())
             }
@@ -284,7 +325,10 @@ impl SqlDocument {
                 out,
                 "{{\n  \"apiVersion\": \"{API_VERSION}\",\n  \"kind\": \"{KIND}\",\n  \"server\": {server},\n  \"statements\": ["
             ),
-            Syntax::Yaml => write!(out, "apiVersion: {API_VERSION}\nkind: {KIND}\nserver: {server}\nstatements:"),
+            Syntax::Yaml => write!(
+                out,
+                "apiVersion: {API_VERSION}\nkind: {KIND}\nserver: {server}\nstatements:"
+            ),
             Syntax::Lines => Ok(()),
         };
     }
@@ -299,7 +343,10 @@ impl SqlDocument {
         let _ = match self.syntax {
             Syntax::Json => {
                 let comma = if first { "" } else { "," };
-                write!(out, "{comma}\n        {{\n          \"columns\": {columns},\n          \"rows\": [")
+                write!(
+                    out,
+                    "{comma}\n        {{\n          \"columns\": {columns},\n          \"rows\": ["
+                )
             }
             Syntax::Yaml => write!(out, "\n  - columns: {columns}\n    rows:"),
             Syntax::Lines => Ok(()),
@@ -318,7 +365,8 @@ impl SqlDocument {
         let _ = match self.syntax {
             Syntax::Json => {
                 let end = if sets { "\n      ]" } else { "]" };
-                let (affected, warnings, error) = (value(&affected), value(&warnings), value(&error));
+                let (affected, warnings, error) =
+                    (value(&affected), value(&warnings), value(&error));
                 write!(
                     out,
                     "{end},\n      \"rowsAffected\": {affected},\n      \"warnings\": {warnings},\n      \"error\": {error}\n    }}"
@@ -326,12 +374,17 @@ impl SqlDocument {
             }
             Syntax::Yaml => {
                 let end = if sets { "\n" } else { " []\n" };
-                let (affected, warnings, error) = (value(&affected), value(&warnings), value(&error));
-                writeln!(out, "{end}  rowsAffected: {affected}\n  warnings: {warnings}\n  error: {error}")
+                let (affected, warnings, error) =
+                    (value(&affected), value(&warnings), value(&error));
+                writeln!(
+                    out,
+                    "{end}  rowsAffected: {affected}\n  warnings: {warnings}\n  error: {error}"
+                )
             }
             Syntax::Lines => {
                 if let Some(statement) = self.summary.last_mut() {
-                    (statement.rows_affected, statement.warnings, statement.error) = (affected, warnings, error);
+                    (statement.rows_affected, statement.warnings, statement.error) =
+                        (affected, warnings, error);
                 }
                 Ok(())
             }
@@ -354,11 +407,21 @@ fn list(row: &[Value]) -> String {
 }
 
 fn for_yaml(json: String) -> String {
-    let odd = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}');
+    let odd = |c: char| {
+        matches!(
+            c,
+            '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
+        )
+    };
     if !json.contains(odd) {
         return json;
     }
-    json.chars().fold(String::with_capacity(json.len() + 8), |told, c| {
-        if odd(c) { format!("{told}\\u{:04x}", u32::from(c)) } else { told + c.encode_utf8(&mut [0; 4]) }
-    })
+    json.chars()
+        .fold(String::with_capacity(json.len() + 8), |told, c| {
+            if odd(c) {
+                format!("{told}\\u{:04x}", u32::from(c))
+            } else {
+                told + c.encode_utf8(&mut [0; 4])
+            }
+        })
 }

@@ -36,24 +36,26 @@ impl Editor {
         lines.enable_bracketed_paste(true);
         let (asks, asked) = std::sync::mpsc::channel();
         let (tell, typed) = unbounded_channel();
-        std::thread::Builder::new().name("prompt".to_owned()).spawn(move || {
-            while let Ok(ask) = asked.recv() {
-                let answer = match ask {
-                    EditorRequest::Remember(statement) => {
-                        let _ = lines.add_history_entry(statement);
-                        continue;
+        std::thread::Builder::new()
+            .name("prompt".to_owned())
+            .spawn(move || {
+                while let Ok(ask) = asked.recv() {
+                    let answer = match ask {
+                        EditorRequest::Remember(statement) => {
+                            let _ = lines.add_history_entry(statement);
+                            continue;
+                        }
+                        EditorRequest::Line(prompt) => match lines.readline(&prompt) {
+                            Ok(line) => Typed::Line(line),
+                            Err(ReadlineError::Interrupted) => Typed::Interrupted,
+                            Err(_) => Typed::End,
+                        },
+                    };
+                    if tell.send(answer).is_err() {
+                        return;
                     }
-                    EditorRequest::Line(prompt) => match lines.readline(&prompt) {
-                        Ok(line) => Typed::Line(line),
-                        Err(ReadlineError::Interrupted) => Typed::Interrupted,
-                        Err(_) => Typed::End,
-                    },
-                };
-                if tell.send(answer).is_err() {
-                    return;
                 }
-            }
-        })?;
+            })?;
         Ok(Self { asks, typed })
     }
 
@@ -72,7 +74,9 @@ impl Editor {
     pub fn remember(&self, statement: &str) {
         let lower = statement.to_ascii_lowercase();
         if !lower.contains("identified") && !lower.contains("password") {
-            let _ = self.asks.send(EditorRequest::Remember(format!("{statement};")));
+            let _ = self
+                .asks
+                .send(EditorRequest::Remember(format!("{statement};")));
         }
     }
 }

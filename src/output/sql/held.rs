@@ -20,8 +20,12 @@ impl BufferedResults {
     /// A sentence, once there is too much of it.
     #[must_use]
     pub fn too_much(&self) -> Option<String> {
-        (self.rows > MAX_ROWS || self.bytes > MAX_BYTES)
-            .then(|| format!("the result has more than {MAX_ROWS} rows or {} MiB", MAX_BYTES >> 20))
+        (self.rows > MAX_ROWS || self.bytes > MAX_BYTES).then(|| {
+            format!(
+                "the result has more than {MAX_ROWS} rows or {} MiB",
+                MAX_BYTES >> 20
+            )
+        })
     }
 
     pub(super) fn statement(&mut self) {
@@ -29,7 +33,10 @@ impl BufferedResults {
     }
 
     pub(super) fn columns(&mut self, columns: Vec<String>) {
-        self.set = Some(Set { columns: Some(columns), rows: Vec::new() });
+        self.set = Some(Set {
+            columns: Some(columns),
+            rows: Vec::new(),
+        });
     }
 
     pub(super) fn row(&mut self, row: Vec<Value>) {

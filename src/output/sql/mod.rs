@@ -43,7 +43,9 @@ impl Writer {
             Format::Yaml => document(Syntax::Yaml),
             Format::Jsonl => document(Syntax::Lines),
             Format::Wide => Self::People(ResultTable::new(None, headers, colour)),
-            Format::Table | Format::Name => Self::People(ResultTable::new(width.map(usize::from), headers, colour)),
+            Format::Table | Format::Name => {
+                Self::People(ResultTable::new(width.map(usize::from), headers, colour))
+            }
         }
     }
 

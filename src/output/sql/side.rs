@@ -85,12 +85,26 @@ impl SqlComparison {
             Exit::Unobserved => 2,
             _ => 1,
         };
-        let exits = answered.iter().filter_map(|server| server.failure.as_ref().map(Failure::exit));
+        let exits = answered
+            .iter()
+            .filter_map(|server| server.failure.as_ref().map(Failure::exit));
         let exit = exits.max_by_key(rank).unwrap_or(Exit::Ok);
-        let compared =
-            statements.iter().enumerate().map(|(number, statement)| comparison(number, statement, &answered)).collect();
-        let servers = answered.iter().map(|server| result(server, statements)).collect();
-        Self { statements: compared, servers, exit_code: exit.code(), exit, answered }
+        let compared = statements
+            .iter()
+            .enumerate()
+            .map(|(number, statement)| comparison(number, statement, &answered))
+            .collect();
+        let servers = answered
+            .iter()
+            .map(|server| result(server, statements))
+            .collect();
+        Self {
+            statements: compared,
+            servers,
+            exit_code: exit.code(),
+            exit,
+            answered,
+        }
     }
 }
 
@@ -98,32 +112,70 @@ impl SqlComparison {
 fn sets_of(answered: &[ServerAnswers], number: usize, set: usize) -> Vec<(&str, &Set)> {
     let one = |server| -> Option<(&str, &Set)> {
         let server: &ServerAnswers = server;
-        Some((server.pod.as_str(), server.answers.get(number)?.sets.get(set)?))
+        Some((
+            server.pod.as_str(),
+            server.answers.get(number)?.sets.get(set)?,
+        ))
     };
     answered.iter().filter_map(one).collect()
 }
 
 fn most_sets(answered: &[ServerAnswers], number: usize) -> usize {
-    answered.iter().filter_map(|server| server.answers.get(number)).map(|answer| answer.sets.len()).max().unwrap_or_default()
+    answered
+        .iter()
+        .filter_map(|server| server.answers.get(number))
+        .map(|answer| answer.sets.len())
+        .max()
+        .unwrap_or_default()
 }
 
 fn comparison(number: usize, statement: &Statement, answered: &[ServerAnswers]) -> Comparison {
     let mut differences = Vec::new();
-    let mut complete = answered.iter().all(|server| server.answers.get(number).is_some_and(|answer| answer.done.error.is_none()));
+    let mut complete = answered.iter().all(|server| {
+        server
+            .answers
+            .get(number)
+            .is_some_and(|answer| answer.done.error.is_none())
+    });
     for set in 0..most_sets(answered, number) {
-        let sets: Vec<&Set> = sets_of(answered, number, set).into_iter().map(|(_, set)| set).collect();
+        let sets: Vec<&Set> = sets_of(answered, number, set)
+            .into_iter()
+            .map(|(_, set)| set)
+            .collect();
         complete &= sets.len() == answered.len();
         let compared = compare(&sets);
-        for (at, line) in compared.lines.iter().enumerate().filter(|(_, line)| !line.same) {
+        for (at, line) in compared
+            .lines
+            .iter()
+            .enumerate()
+            .filter(|(_, line)| !line.same)
+        {
             let key = match compared.matched {
-                Matched::ByFirstColumn => line.rows.iter().flatten().find_map(|row| row.first().cloned()).flatten(),
+                Matched::ByFirstColumn => line
+                    .rows
+                    .iter()
+                    .flatten()
+                    .find_map(|row| row.first().cloned())
+                    .flatten(),
                 Matched::Only | Matched::ByNumber => Some((at + 1).to_string()),
             };
-            differences.push(ResultDifference { result_set: set + 1, row: key });
+            differences.push(ResultDifference {
+                result_set: set + 1,
+                row: key,
+            });
         }
     }
-    let same = if differences.is_empty() { complete.then_some(true) } else { Some(false) };
-    Comparison { statement: statement.text.clone(), line: statement.line, same, differences }
+    let same = if differences.is_empty() {
+        complete.then_some(true)
+    } else {
+        Some(false)
+    };
+    Comparison {
+        statement: statement.text.clone(),
+        line: statement.line,
+        same,
+        differences,
+    }
 }
 
 fn result(server: &ServerAnswers, statements: &[Statement]) -> ServerResult {
@@ -133,10 +185,19 @@ fn result(server: &ServerAnswers, statements: &[Statement]) -> ServerResult {
         result_sets: answer
             .sets
             .iter()
-            .map(|set| ResultSet { columns: set.columns.clone(), rows: Some(set.rows.clone()), row_count: set.rows.len() as u64 })
+            .map(|set| ResultSet {
+                columns: set.columns.clone(),
+                rows: Some(set.rows.clone()),
+                row_count: set.rows.len() as u64,
+            })
             .collect(),
         rows_affected: answer.done.rows_affected,
-        warnings: answer.done.warnings.iter().map(ServerMessage::from).collect(),
+        warnings: answer
+            .done
+            .warnings
+            .iter()
+            .map(ServerMessage::from)
+            .collect(),
         error: answer.done.error.as_ref().map(ServerMessage::from),
     };
     ServerResult {
@@ -155,7 +216,14 @@ impl Screen for SqlComparison {
                 out.end_line();
             }
             if self.statements.len() > 1 {
-                out.line(Label::Faint, statement.statement.split_whitespace().collect::<Vec<_>>().join(" "));
+                out.line(
+                    Label::Faint,
+                    statement
+                        .statement
+                        .split_whitespace()
+                        .collect::<Vec<_>>()
+                        .join(" "),
+                );
             }
             for set in 0..most_sets(&self.answered, number) {
                 let sets = sets_of(&self.answered, number, set);
@@ -163,7 +231,11 @@ impl Screen for SqlComparison {
                 let sets: Vec<&Set> = sets.into_iter().map(|(_, set)| set).collect();
                 show(&pods, &compare(&sets), out);
             }
-            let pods: Vec<&str> = self.answered.iter().map(|server| server.pod.as_str()).collect();
+            let pods: Vec<&str> = self
+                .answered
+                .iter()
+                .map(|server| server.pod.as_str())
+                .collect();
             out.line(said(statement).0, said_of(statement, &pods));
             for (server, warning) in warnings(&self.answered, number) {
                 out.line(Label::Warning, format!("{server}: {warning}"));
@@ -177,7 +249,10 @@ impl Screen for SqlComparison {
     }
 
     fn names(&self) -> Vec<String> {
-        self.answered.iter().map(|server| format!("pod/{}", server.pod)).collect()
+        self.answered
+            .iter()
+            .map(|server| format!("pod/{}", server.pod))
+            .collect()
     }
 
     fn exit(&self) -> Exit {
@@ -187,7 +262,11 @@ impl Screen for SqlComparison {
 
 fn warnings(answered: &[ServerAnswers], number: usize) -> impl Iterator<Item = (&str, &Warning)> {
     answered.iter().flat_map(move |server| {
-        let warnings = server.answers.get(number).into_iter().flat_map(|answer| &answer.done.warnings);
+        let warnings = server
+            .answers
+            .get(number)
+            .into_iter()
+            .flat_map(|answer| &answer.done.warnings);
         warnings.map(|warning| (server.pod.as_str(), warning))
     })
 }
@@ -206,9 +285,17 @@ fn said_of(comparison: &Comparison, pods: &[&str]) -> String {
 
 /// One result set: a column per server where that fits its form, else a line per server where they differ.
 fn show(pods: &[&str], compared: &Compared, out: &mut Styled) {
-    let whole = |row: &Option<&[Value]>, at: usize| row.and_then(|row| row.get(at)).map_or("(no row)".to_owned(), cell);
+    let whole = |row: &Option<&[Value]>, at: usize| {
+        row.and_then(|row| row.get(at))
+            .map_or("(no row)".to_owned(), cell)
+    };
     let mut table: Vec<(bool, Vec<String>)> = Vec::new();
-    let heads = |first: &str| std::iter::once(first).chain(pods.iter().copied()).map(str::to_owned).collect::<Vec<_>>();
+    let heads = |first: &str| {
+        std::iter::once(first)
+            .chain(pods.iter().copied())
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    };
     match (compared.matched, compared.columns.len()) {
         (Matched::Only, _) => {
             table.push((true, heads("")));
@@ -223,13 +310,32 @@ fn show(pods: &[&str], compared: &Compared, out: &mut Styled) {
         (Matched::ByFirstColumn, 2) => {
             table.push((true, heads(&compared.columns[0])));
             for line in &compared.lines {
-                let key = line.rows.iter().flatten().find_map(|row| row.first()).map(cell).unwrap_or_default();
-                table.push((line.same, std::iter::once(key).chain(line.rows.iter().map(|row| whole(row, 1))).collect()));
+                let key = line
+                    .rows
+                    .iter()
+                    .flatten()
+                    .find_map(|row| row.first())
+                    .map(cell)
+                    .unwrap_or_default();
+                table.push((
+                    line.same,
+                    std::iter::once(key)
+                        .chain(line.rows.iter().map(|row| whole(row, 1)))
+                        .collect(),
+                ));
             }
         }
         _ => {
-            table.push((true, std::iter::once("SERVER".to_owned()).chain(compared.columns.iter().cloned()).collect()));
-            compared.lines.iter().for_each(|line| table.extend(per_server(pods, line)));
+            table.push((
+                true,
+                std::iter::once("SERVER".to_owned())
+                    .chain(compared.columns.iter().cloned())
+                    .collect(),
+            ));
+            compared
+                .lines
+                .iter()
+                .for_each(|line| table.extend(per_server(pods, line)));
         }
     }
     lay_out(&table, out);
@@ -238,26 +344,46 @@ fn show(pods: &[&str], compared: &Compared, out: &mut Styled) {
 /// A row that is the same everywhere once, any other once per server.
 fn per_server(pods: &[&str], line: &ComparedRow) -> Vec<(bool, Vec<String>)> {
     let told = |name: &str, row: &Option<&[Value]>| {
-        let values = row.map_or(vec!["(no row)".to_owned()], |row| row.iter().map(cell).collect());
+        let values = row.map_or(vec!["(no row)".to_owned()], |row| {
+            row.iter().map(cell).collect()
+        });
         std::iter::once(name.to_owned()).chain(values).collect()
     };
     match line.rows.first() {
         Some(first) if line.same => vec![(true, told("all", first))],
-        _ => pods.iter().zip(&line.rows).map(|(pod, row)| (false, told(pod, row))).collect(),
+        _ => pods
+            .iter()
+            .zip(&line.rows)
+            .map(|(pod, row)| (false, told(pod, row)))
+            .collect(),
     }
 }
 
 /// The first line is the header. Lines that differ begin with `*`.
 fn lay_out(table: &[(bool, Vec<String>)], out: &mut Styled) {
-    let columns = table.iter().map(|(_, cells)| cells.len()).max().unwrap_or_default();
-    let width =
-        |at: usize| table.iter().filter_map(|(_, cells)| cells.get(at)).map(|text| text.width()).max().unwrap_or_default();
+    let columns = table
+        .iter()
+        .map(|(_, cells)| cells.len())
+        .max()
+        .unwrap_or_default();
+    let width = |at: usize| {
+        table
+            .iter()
+            .filter_map(|(_, cells)| cells.get(at))
+            .map(|text| text.width())
+            .max()
+            .unwrap_or_default()
+    };
     let widths: Vec<usize> = (0..columns).map(width).collect();
     for (number, (same, cells)) in table.iter().enumerate() {
         let last = cells.len().saturating_sub(1);
         let mut line = String::from(if *same { "  " } else { "* " });
         for (at, text) in cells.iter().enumerate() {
-            let pad = if at == last { 0 } else { widths[at] - text.width() + 2 };
+            let pad = if at == last {
+                0
+            } else {
+                widths[at] - text.width() + 2
+            };
             line.push_str(text);
             line.extend(std::iter::repeat_n(' ', pad));
         }

@@ -85,7 +85,11 @@ impl ResultTable {
         };
         for row in held {
             self.rows += 1;
-            if self.vertical { self.show_vertical(&row, page) } else { self.show(&row, &widths, page) }
+            if self.vertical {
+                self.show_vertical(&row, page)
+            } else {
+                self.show(&row, &widths, page)
+            }
         }
         self.widths = Some(widths);
     }
@@ -104,17 +108,31 @@ impl ResultTable {
 
     pub fn done(&mut self, done: &Done, page: &mut Page) {
         if let (0, Some(rows)) = (self.sets_of_statement, done.rows_affected) {
-            let _ = writeln!(page.stderr, "{rows} {} affected", if rows == 1 { "row" } else { "rows" });
+            let _ = writeln!(
+                page.stderr,
+                "{rows} {} affected",
+                if rows == 1 { "row" } else { "rows" }
+            );
         }
         for warning in &done.warnings {
-            let word = Label::Warning.paint(&format!("{}:", warning.level.to_lowercase()), self.colour);
-            let _ = writeln!(page.stderr, "{word} {}: {}", warning.code, on_one_line(&warning.message));
+            let word =
+                Label::Warning.paint(&format!("{}:", warning.level.to_lowercase()), self.colour);
+            let _ = writeln!(
+                page.stderr,
+                "{word} {}: {}",
+                warning.code,
+                on_one_line(&warning.message)
+            );
         }
     }
 
     /// Decides on the widths, and writes the header.
     fn settle(&mut self, held: &[Vec<Value>], page: &mut Page) -> Vec<usize> {
-        let mut widths: Vec<usize> = self.columns.iter().map(|name| on_one_line(name).width()).collect();
+        let mut widths: Vec<usize> = self
+            .columns
+            .iter()
+            .map(|name| on_one_line(name).width())
+            .collect();
         for row in held {
             for (width, value) in widths.iter_mut().zip(row) {
                 *width = (*width).max(cell(value).width());
@@ -128,7 +146,8 @@ impl ResultTable {
         if self.headers && !self.vertical {
             let names: Vec<String> = self.columns.iter().map(|name| on_one_line(name)).collect();
             let line = line(names.iter().map(String::as_str), &widths);
-            page.stdout.push_str(&Label::Heading.paint(&line, self.colour));
+            page.stdout
+                .push_str(&Label::Heading.paint(&line, self.colour));
             page.stdout.push('\n');
         }
         widths
@@ -138,8 +157,16 @@ impl ResultTable {
         let last = row.len().saturating_sub(1);
         for (at, (value, width)) in row.iter().zip(widths).enumerate() {
             let text = cell(value);
-            let pad = if at == last { 0 } else { width.saturating_sub(text.width()) + GAP.len() };
-            let label = if value.is_none() { Label::Faint } else { Label::Plain };
+            let pad = if at == last {
+                0
+            } else {
+                width.saturating_sub(text.width()) + GAP.len()
+            };
+            let label = if value.is_none() {
+                Label::Faint
+            } else {
+                Label::Plain
+            };
             page.stdout.push_str(&label.paint(&text, self.colour));
             page.stdout.extend(std::iter::repeat_n(' ', pad));
         }
@@ -151,7 +178,12 @@ impl ResultTable {
         if self.headers {
             let _ = writeln!(page.stdout, "{stars} {}. row {stars}", self.rows);
         }
-        let widest = self.columns.iter().map(|name| on_one_line(name).width()).max().unwrap_or_default();
+        let widest = self
+            .columns
+            .iter()
+            .map(|name| on_one_line(name).width())
+            .max()
+            .unwrap_or_default();
         for (name, value) in self.columns.iter().zip(row) {
             let name = on_one_line(name);
             let pad = " ".repeat(widest - name.width());
@@ -159,7 +191,11 @@ impl ResultTable {
                 None => Label::Faint.paint("NULL", self.colour),
                 Some(text) => quoted_null(text).unwrap_or_else(|| with_lines(text)),
             };
-            let _ = writeln!(page.stdout, "{pad}{}: {text}", Label::Heading.paint(&name, self.colour));
+            let _ = writeln!(
+                page.stdout,
+                "{pad}{}: {text}",
+                Label::Heading.paint(&name, self.colour)
+            );
         }
     }
 }
@@ -171,7 +207,10 @@ fn line<'a>(cells: impl ExactSizeIterator<Item = &'a str>, widths: &[usize]) -> 
     for (at, (text, width)) in cells.zip(widths).enumerate() {
         line.push_str(text);
         if at < last {
-            line.extend(std::iter::repeat_n(' ', width.saturating_sub(text.width()) + GAP.len()));
+            line.extend(std::iter::repeat_n(
+                ' ',
+                width.saturating_sub(text.width()) + GAP.len(),
+            ));
         }
     }
     line
@@ -207,14 +246,15 @@ fn escaped(text: &str, kept: impl Fn(char) -> bool) -> String {
     if !text.contains(char::is_control) {
         return text.to_owned();
     }
-    text.chars().fold(String::with_capacity(text.len() + 8), |mut told, c| {
-        match c {
-            _ if !c.is_control() || kept(c) => told.push(c),
-            '\n' => told.push_str("\\n"),
-            '\t' => told.push_str("\\t"),
-            '\r' => told.push_str("\\r"),
-            _ => told.push_str(&format!("\\x{:02X}", u32::from(c))),
-        }
-        told
-    })
+    text.chars()
+        .fold(String::with_capacity(text.len() + 8), |mut told, c| {
+            match c {
+                _ if !c.is_control() || kept(c) => told.push(c),
+                '\n' => told.push_str("\\n"),
+                '\t' => told.push_str("\\t"),
+                '\r' => told.push_str("\\r"),
+                _ => told.push_str(&format!("\\x{:02X}", u32::from(c))),
+            }
+            told
+        })
 }

@@ -14,7 +14,11 @@ fn some(text: &str) -> Option<String> {
 }
 
 fn statement(text: &str, vertical: bool) -> Statement {
-    Statement { text: text.to_owned(), line: 1, vertical }
+    Statement {
+        text: text.to_owned(),
+        line: 1,
+        vertical,
+    }
 }
 
 /// Two statements: one with odd values and an empty set, one that changes rows and warns.
@@ -24,13 +28,27 @@ fn write(format: Format, width: Option<u16>, failure: Option<&Failure>) -> Page 
     writer.statement(&statement("CALL p('\u{85}\"')", false), &mut page);
     writer.columns(vec!["a".into(), "a".into(), "long name".into()], &mut page);
     writer.row(vec![None, some("NULL"), some("'NULL'")], &mut page);
-    writer.row(vec![some("é✓漢"), some("tab\tnl\nesc\u{1b}[31m\u{9b}"), some("")], &mut page);
+    writer.row(
+        vec![some("é✓漢"), some("tab\tnl\nesc\u{1b}[31m\u{9b}"), some("")],
+        &mut page,
+    );
     writer.end_of_set(&mut page);
     writer.end_of_set(&mut page);
     writer.done(&Done::default(), &mut page);
     writer.statement(&statement("INSERT INTO t VALUES (1)", false), &mut page);
-    let warning = Warning { level: "Warning".into(), code: 1265, message: "Data truncated".into() };
-    writer.done(&Done { rows_affected: Some(1), warnings: vec![warning], ..Done::default() }, &mut page);
+    let warning = Warning {
+        level: "Warning".into(),
+        code: 1265,
+        message: "Data truncated".into(),
+    };
+    writer.done(
+        &Done {
+            rows_affected: Some(1),
+            warnings: vec![warning],
+            ..Done::default()
+        },
+        &mut page,
+    );
     if failure.is_some() {
         writer.statement(&statement("SELECT SLEEP(9)", false), &mut page);
         writer.columns(vec!["b".into()], &mut page);
@@ -43,7 +61,10 @@ fn write(format: Format, width: Option<u16>, failure: Option<&Failure>) -> Page 
 #[test]
 fn people_see_what_is_null_and_nothing_drives_their_terminal() {
     let page = write(Format::Table, Some(80), None);
-    insta::assert_snapshot!("table", format!("{}--- stderr\n{}", page.stdout, page.stderr));
+    insta::assert_snapshot!(
+        "table",
+        format!("{}--- stderr\n{}", page.stdout, page.stderr)
+    );
     insta::assert_snapshot!("vertical", write(Format::Table, Some(20), None).stdout);
 }
 
@@ -54,7 +75,8 @@ fn documents_say_the_same_in_every_syntax() {
         let json = write(Format::Json, None, failure).stdout;
         schema::check(&json);
         let document: Json = serde_json::from_str(&json).unwrap();
-        let yaml: Json = serde_saphyr::from_str(&write(Format::Yaml, None, failure).stdout).unwrap();
+        let yaml: Json =
+            serde_saphyr::from_str(&write(Format::Yaml, None, failure).stdout).unwrap();
         assert_eq!(document, yaml);
         let lines = write(Format::Jsonl, None, failure).stdout;
         lines.lines().for_each(schema::check);

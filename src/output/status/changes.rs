@@ -8,10 +8,18 @@ use super::{FindingStatus, PodStatus, Status};
 pub fn changes(before: &Status, after: &Status) -> Vec<String> {
     let mut told = Vec::new();
     match (&before.lost, &after.lost) {
-        (None, Some(lost)) => return vec![format!("the API server cannot be reached: {}", lost.message)],
+        (None, Some(lost)) => {
+            return vec![format!(
+                "the API server cannot be reached: {}",
+                lost.message
+            )];
+        }
         (Some(_), Some(_)) => return Vec::new(),
         (Some(lost), None) => {
-            told.push(format!("the API server can be reached again (not since {})", lost.since.strftime("%H:%M:%S UTC")));
+            told.push(format!(
+                "the API server can be reached again (not since {})",
+                lost.since.strftime("%H:%M:%S UTC")
+            ));
         }
         (None, None) => {}
     }
@@ -19,7 +27,10 @@ pub fn changes(before: &Status, after: &Status) -> Vec<String> {
         told.push(format!("{} → {}", before.state.name(), after.state.name()));
     }
     if before.replicas != after.replicas {
-        told.push(format!("spec.replicas {} → {}", before.replicas, after.replicas));
+        told.push(format!(
+            "spec.replicas {} → {}",
+            before.replicas, after.replicas
+        ));
     }
     let pod = |pods: &[PodStatus], name: &str| pods.iter().position(|pod| pod.name == name);
     for new in &after.pods {
@@ -28,16 +39,30 @@ pub fn changes(before: &Status, after: &Status) -> Vec<String> {
             None => told.push(format!("{} is new: {}", new.name, new.state)),
         }
     }
-    for old in before.pods.iter().filter(|old| pod(&after.pods, &old.name).is_none()) {
+    for old in before
+        .pods
+        .iter()
+        .filter(|old| pod(&after.pods, &old.name).is_none())
+    {
         told.push(format!("{} is gone", old.name));
     }
     let has = |findings: &[FindingStatus], one: &FindingStatus| {
-        findings.iter().any(|other| other.code == one.code && other.pods == one.pods)
+        findings
+            .iter()
+            .any(|other| other.code == one.code && other.pods == one.pods)
     };
-    for new in after.findings.iter().filter(|new| !has(&before.findings, new)) {
+    for new in after
+        .findings
+        .iter()
+        .filter(|new| !has(&before.findings, new))
+    {
         told.push(format!("+{} {}", new.code, new.summary));
     }
-    for old in before.findings.iter().filter(|old| !has(&after.findings, old)) {
+    for old in before
+        .findings
+        .iter()
+        .filter(|old| !has(&after.findings, old))
+    {
         let still = after.findings.iter().any(|new| new.code == old.code);
         told.extend((!still).then(|| format!("-{}", old.code)));
     }
@@ -55,7 +80,10 @@ fn pod_changes(old: &PodStatus, new: &PodStatus) -> Vec<String> {
         told.push(format!("{name} {} → {}", role(old), role(new)));
     }
     if old.ready != new.ready {
-        told.push(format!("{name} is {}", if new.ready { "Ready" } else { "not Ready" }));
+        told.push(format!(
+            "{name} is {}",
+            if new.ready { "Ready" } else { "not Ready" }
+        ));
     }
     if let (Some(before), Some(after)) = (old.restarts, new.restarts)
         && after > before

@@ -32,12 +32,21 @@ pub struct StatusHistory {
 impl StatusHistory {
     #[must_use]
     pub const fn new(always_rows: bool) -> Self {
-        Self { items: Vec::new(), lost: None, always_rows, recent: VecDeque::new(), news: Vec::new(), begun: false }
+        Self {
+            items: Vec::new(),
+            lost: None,
+            always_rows,
+            recent: VecDeque::new(),
+            news: Vec::new(),
+            begun: false,
+        }
     }
 
     /// Takes a new check of all clusters.
     pub fn take(&mut self, items: Vec<Status>, lost: Option<&Lost>) {
-        let same = |one: &Status, other: &Status| (&one.namespace, &one.name) == (&other.namespace, &other.name);
+        let same = |one: &Status, other: &Status| {
+            (&one.namespace, &one.name) == (&other.namespace, &other.name)
+        };
         for new in &items {
             match self.items.iter().find(|old| same(old, new)) {
                 Some(old) => {
@@ -50,8 +59,13 @@ impl StatusHistory {
                 None => self.news.push((new.clone(), Vec::new())),
             }
         }
-        for old in self.items.iter().filter(|old| !items.iter().any(|new| same(old, new))) {
-            self.news.push((old.clone(), vec!["the StatefulSet is gone".to_owned()]));
+        for old in self
+            .items
+            .iter()
+            .filter(|old| !items.iter().any(|new| same(old, new)))
+        {
+            self.news
+                .push((old.clone(), vec!["the StatefulSet is gone".to_owned()]));
         }
         self.items = items;
         self.lost = lost.cloned();
@@ -64,8 +78,15 @@ impl StatusHistory {
         if printer.is_live() {
             for (status, told) in news.iter().filter(|(_, told)| !told.is_empty()) {
                 let at = time_of(status);
-                let place = if self.items.len() > 1 { format!("{}/{}  ", status.namespace, status.name) } else { String::new() };
-                self.recent.push_back((at.strftime("%H:%M:%S").to_string(), format!("{place}{}", told.join("; "))));
+                let place = if self.items.len() > 1 {
+                    format!("{}/{}  ", status.namespace, status.name)
+                } else {
+                    String::new()
+                };
+                self.recent.push_back((
+                    at.strftime("%H:%M:%S").to_string(),
+                    format!("{place}{}", told.join("; ")),
+                ));
             }
             while self.recent.len() > RECENT {
                 self.recent.pop_front();
@@ -91,12 +112,19 @@ impl StatusHistory {
     /// If there is no room for all of it, the end is left out: the newest change comes first.
     fn below(&self, out: &mut Styled) {
         if self.items.is_empty() {
-            let why = self.lost.as_ref().map_or("no cluster is left", |lost| lost.why.as_str());
+            let why = self
+                .lost
+                .as_ref()
+                .map_or("no cluster is left", |lost| lost.why.as_str());
             out.hanging(Vec::new(), Label::Faint, why);
         }
         out.end_line();
         for (at, what) in self.recent.iter().rev() {
-            out.hanging(vec![Span::new(Label::Faint, format!("{at}  "))], Label::Faint, what);
+            out.hanging(
+                vec![Span::new(Label::Faint, format!("{at}  "))],
+                Label::Faint,
+                what,
+            );
         }
         if !self.recent.is_empty() {
             out.end_line();
@@ -108,7 +136,11 @@ impl StatusHistory {
     pub fn end(self, printer: &mut Printer) -> Exit {
         let list = StatusList::new(self.items);
         let exit = list.exit();
-        let exit = if self.lost.is_some() && exit == Exit::Ok { Exit::Unobserved } else { exit };
+        let exit = if self.lost.is_some() && exit == Exit::Ok {
+            Exit::Unobserved
+        } else {
+            exit
+        };
         if printer.is_live() {
             match &list.items[..] {
                 [only] if !self.always_rows => drop(printer.show(only)),
@@ -122,8 +154,15 @@ impl StatusHistory {
 /// `2026-11-21T03:43:07Z shop/db Degraded: … | db-2 Synced → Running; db-2 is not Ready`.
 fn line(status: &Status, told: &[String]) -> String {
     let at = time_of(status).strftime("%Y-%m-%dT%H:%M:%SZ");
-    let what = if told.is_empty() { String::new() } else { format!(" | {}", told.join("; ")) };
-    format!("{at} {}/{} {}{what}", status.namespace, status.name, status.headline)
+    let what = if told.is_empty() {
+        String::new()
+    } else {
+        format!(" | {}", told.join("; "))
+    };
+    format!(
+        "{at} {}/{} {}{what}",
+        status.namespace, status.name, status.headline
+    )
 }
 
 /// While the API server cannot be reached, the state is older than the message about it.

@@ -103,28 +103,60 @@ pub(super) struct Transfers {
 
 impl Transfers {
     pub(super) fn of(seen: &Snapshot, groups: &Groups) -> Self {
-        Self { donors: donors(seen), joiners: groups.joiners(seen) }
+        Self {
+            donors: donors(seen),
+            joiners: groups.joiners(seen),
+        }
     }
 }
 
 impl GaleraStatus {
     pub(super) fn new(seen: &Snapshot, groups: &Groups) -> Self {
         let transfers = Transfers::of(seen, groups);
-        let names = |ordinals: &BTreeSet<Ordinal>| ordinals.iter().map(|ordinal| seen.pod_name(*ordinal)).collect();
-        let outside = groups.apart.iter().filter(|(_, why)| matches!(why, Apart::Disconnected | Apart::NotGalera));
+        let names = |ordinals: &BTreeSet<Ordinal>| {
+            ordinals
+                .iter()
+                .map(|ordinal| seen.pod_name(*ordinal))
+                .collect()
+        };
+        let outside = groups
+            .apart
+            .iter()
+            .filter(|(_, why)| matches!(why, Apart::Disconnected | Apart::NotGalera));
         let answers: Vec<(Ordinal, &WsrepStatus)> = seen
             .members
             .iter()
-            .filter_map(|(ordinal, member)| Some((*ordinal, &member.server.known().ok()?.galera.as_ref()?.status)))
+            .filter_map(|(ordinal, member)| {
+                Some((
+                    *ordinal,
+                    &member.server.known().ok()?.galera.as_ref()?.status,
+                ))
+            })
             .collect();
-        let flow = |of: fn(&WsrepStatus) -> f64| answers.iter().map(|(_, status)| of(status)).reduce(f64::max);
-        let throttling = answers.iter().filter(|(_, status)| status.flow_control.sent > 0);
+        let flow = |of: fn(&WsrepStatus) -> f64| {
+            answers
+                .iter()
+                .map(|(_, status)| of(status))
+                .reduce(f64::max)
+        };
+        let throttling = answers
+            .iter()
+            .filter(|(_, status)| status.flow_control.sent > 0);
         Self {
-            components: groups.components.iter().map(|component| ComponentStatus::new(seen, component)).collect(),
-            outside: outside.map(|(ordinal, _)| seen.pod_name(*ordinal)).collect(),
+            components: groups
+                .components
+                .iter()
+                .map(|component| ComponentStatus::new(seen, component))
+                .collect(),
+            outside: outside
+                .map(|(ordinal, _)| seen.pod_name(*ordinal))
+                .collect(),
             donors: names(&transfers.donors),
             joiners: names(&transfers.joiners),
-            transfers: Transfer::all(seen, groups).iter().map(|transfer| TransferStatus::new(seen, transfer)).collect(),
+            transfers: Transfer::all(seen, groups)
+                .iter()
+                .map(|transfer| TransferStatus::new(seen, transfer))
+                .collect(),
             paused_fraction: flow(|status| status.flow_control.paused_fraction),
             throttled_by: throttling
                 .max_by_key(|(_, status)| status.flow_control.sent)
@@ -135,7 +167,10 @@ impl GaleraStatus {
 
     /// Histories of all components.
     pub(super) fn state_uuids(&self) -> BTreeSet<&str> {
-        self.components.iter().map(|component| component.state_uuid.as_str()).collect()
+        self.components
+            .iter()
+            .map(|component| component.state_uuid.as_str())
+            .collect()
     }
 }
 
@@ -149,12 +184,20 @@ impl ComponentStatus {
                 OtherMemberKind::Stranger => (OtherKind::Stranger, None),
             };
             let name = pod.map_or_else(|| other.name.clone(), |ordinal| seen.pod_name(ordinal));
-            OtherMember { name, address: other.address.clone(), kind }
+            OtherMember {
+                name,
+                address: other.address.clone(),
+                kind,
+            }
         };
         Self {
             primary: component.primary,
             state_uuid: component.state_uuid.to_string(),
-            members: component.ordinals.iter().map(|ordinal| seen.pod_name(*ordinal)).collect(),
+            members: component
+                .ordinals
+                .iter()
+                .map(|ordinal| seen.pod_name(*ordinal))
+                .collect(),
             others: component.others.iter().map(other).collect(),
         }
     }
@@ -177,11 +220,17 @@ impl OtherKind {
 }
 
 fn gcache_reach(seen: &Snapshot, answers: &[(Ordinal, &WsrepStatus)]) -> Option<GcacheReach> {
-    let primary = answers.iter().filter(|(_, status)| status.cluster_status == ClusterStatus::Primary);
+    let primary = answers
+        .iter()
+        .filter(|(_, status)| status.cluster_status == ClusterStatus::Primary);
     let reach = primary.filter_map(|(ordinal, status)| {
         let (from, last) = (status.cached_downto?, status.last_committed?);
         Some(((last + 1).saturating_sub(from), from, *ordinal))
     });
     let (write_sets, from, ordinal) = reach.max_by_key(|(write_sets, ..)| *write_sets)?;
-    Some(GcacheReach { pod: seen.pod_name(ordinal), from: from.to_string(), write_sets: write_sets.to_string() })
+    Some(GcacheReach {
+        pod: seen.pod_name(ordinal),
+        from: from.to_string(),
+        write_sets: write_sets.to_string(),
+    })
 }

@@ -33,9 +33,14 @@ impl StatusList {
         items.sort_by(|one, other| {
             let place = |status: &Status| (rank(status.exit), severity(status.state));
             let name = |status: &Status| (status.namespace.clone(), status.name.clone());
-            place(one).cmp(&place(other)).then_with(|| name(one).cmp(&name(other)))
+            place(one)
+                .cmp(&place(other))
+                .then_with(|| name(one).cmp(&name(other)))
         });
-        Self { items, unseen: Vec::new() }
+        Self {
+            items,
+            unseen: Vec::new(),
+        }
     }
 
     /// Adds why `MariaDB` objects without a StatefulSet could not be listed.
@@ -52,7 +57,14 @@ impl StatusList {
             Span::plain(&status.namespace),
             Span::plain(&status.name),
             Span::plain(status.topology.name()),
-            Span::new(if all_ready { Label::Plain } else { Label::Warning }, ready),
+            Span::new(
+                if all_ready {
+                    Label::Plain
+                } else {
+                    Label::Warning
+                },
+                ready,
+            ),
             Span::plain(status.primary()),
             Span::new(state_label(status.state), status.state.name()),
             findings(status),
@@ -61,21 +73,40 @@ impl StatusList {
 
     /// Notes about the check as a whole.
     fn beside(&self, out: &mut Styled) {
-        if let Some((status, lost)) = self.items.iter().find_map(|status| Some((status, status.lost.as_ref()?))) {
+        if let Some((status, lost)) = self
+            .items
+            .iter()
+            .find_map(|status| Some((status, status.lost.as_ref()?)))
+        {
             let clock = |at: jiff::Timestamp| at.strftime("%H:%M:%S UTC");
             let (since, from) = (clock(lost.since), clock(status.taken));
-            let text = format!("API server not reachable since {since}; this is the state of {from} ({})", lost.message);
+            let text = format!(
+                "API server not reachable since {since}; this is the state of {from} ({})",
+                lost.message
+            );
             out.hanging(Vec::new(), Label::Error, &text);
         }
         for status in &self.items {
-            let Some(settled) = status.settled.as_ref().filter(|settled| !settled.settled) else { continue };
-            let moved: Vec<&str> = settled.moved.iter().chain(&settled.unseen).map(String::as_str).collect();
-            let place =
-                vec![Span::new(Label::Warning, "not settled"), Span::plain(format!(" {}/{}: ", status.namespace, status.name))];
+            let Some(settled) = status.settled.as_ref().filter(|settled| !settled.settled) else {
+                continue;
+            };
+            let moved: Vec<&str> = settled
+                .moved
+                .iter()
+                .chain(&settled.unseen)
+                .map(String::as_str)
+                .collect();
+            let place = vec![
+                Span::new(Label::Warning, "not settled"),
+                Span::plain(format!(" {}/{}: ", status.namespace, status.name)),
+            ];
             out.hanging(place, Label::Plain, &moved.join("; "));
         }
         for unseen in &self.unseen {
-            let text = format!("MariaDB objects without a StatefulSet could not be listed: {}", unseen.message);
+            let text = format!(
+                "MariaDB objects without a StatefulSet could not be listed: {}",
+                unseen.message
+            );
             out.hanging(Vec::new(), Label::Faint, &text);
         }
     }
@@ -83,7 +114,10 @@ impl StatusList {
 
 /// Of several exit codes, the worst is returned.
 fn rank(exit: Exit) -> usize {
-    WORST_FIRST.iter().position(|worse| *worse == exit).unwrap_or(WORST_FIRST.len())
+    WORST_FIRST
+        .iter()
+        .position(|worse| *worse == exit)
+        .unwrap_or(WORST_FIRST.len())
 }
 
 /// Clusters below `--fail-on` have one exit code and are not all alike.
@@ -98,8 +132,13 @@ const fn severity(state: State) -> u8 {
 
 /// The worst code and how many more there are: `MDB211 +2`. Severity Info is left out.
 fn findings(status: &Status) -> Span {
-    let mut worth = status.findings.iter().filter(|finding| finding.severity > Severity::Info);
-    let Some(worst) = worth.next() else { return Span::new(Label::Faint, "-") };
+    let mut worth = status
+        .findings
+        .iter()
+        .filter(|finding| finding.severity > Severity::Info);
+    let Some(worst) = worth.next() else {
+        return Span::new(Label::Faint, "-");
+    };
     let text = match worth.count() {
         0 => worst.code.clone(),
         more => format!("{} +{more}", worst.code),
@@ -112,15 +151,39 @@ impl Screen for StatusList {
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
         let columns = [
-            Column { head: "NAMESPACE", yields: 0 },
-            Column { head: "NAME", yields: 0 },
-            Column { head: "TOPOLOGY", yields: 2 },
-            Column { head: "READY", yields: 0 },
-            Column { head: "PRIMARY", yields: 1 },
-            Column { head: "VERDICT", yields: 0 },
-            Column { head: "FINDINGS", yields: 0 },
+            Column {
+                head: "NAMESPACE",
+                yields: 0,
+            },
+            Column {
+                head: "NAME",
+                yields: 0,
+            },
+            Column {
+                head: "TOPOLOGY",
+                yields: 2,
+            },
+            Column {
+                head: "READY",
+                yields: 0,
+            },
+            Column {
+                head: "PRIMARY",
+                yields: 1,
+            },
+            Column {
+                head: "VERDICT",
+                yields: 0,
+            },
+            Column {
+                head: "FINDINGS",
+                yields: 0,
+            },
         ];
-        out.table(&columns, &self.items.iter().map(Self::row).collect::<Vec<_>>());
+        out.table(
+            &columns,
+            &self.items.iter().map(Self::row).collect::<Vec<_>>(),
+        );
         self.beside(out);
     }
 
@@ -131,6 +194,9 @@ impl Screen for StatusList {
     /// The worst of all.
     fn exit(&self) -> Exit {
         let any = |exit| self.items.iter().any(|status| status.exit == exit);
-        WORST_FIRST.into_iter().find(|exit| any(*exit)).unwrap_or(Exit::Ok)
+        WORST_FIRST
+            .into_iter()
+            .find(|exit| any(*exit))
+            .unwrap_or(Exit::Ok)
     }
 }

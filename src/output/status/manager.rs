@@ -129,8 +129,15 @@ impl ManagerStatus {
         let Layout { chart, .. } = &seen.objects.stateful_set.layout;
         let manager = &seen.objects.manager;
         Self {
-            kind: if matches!(manager, Manager::Operator(_)) { ManagerKind::Operator } else { ManagerKind::StatefulSet },
-            chart: chart.as_ref().map(|chart| ChartStatus { name: chart.kind.name().to_owned(), version: chart.version.clone() }),
+            kind: if matches!(manager, Manager::Operator(_)) {
+                ManagerKind::Operator
+            } else {
+                ManagerKind::StatefulSet
+            },
+            chart: chart.as_ref().map(|chart| ChartStatus {
+                name: chart.kind.name().to_owned(),
+                version: chart.version.clone(),
+            }),
             operator: manager.operator().map(OperatorStatus::new),
         }
     }
@@ -139,20 +146,38 @@ impl ManagerStatus {
     pub(super) fn words(&self, now: Timestamp) -> Option<String> {
         let Some(operator) = &self.operator else {
             let chart = self.chart.as_ref()?;
-            let version = chart.version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
+            let version = chart
+                .version
+                .as_ref()
+                .map(|version| format!(" {version}"))
+                .unwrap_or_default();
             return Some(format!("made by the Bitnami chart {}{version}", chart.name));
         };
         if !operator.owns {
-            return Some(format!("not owned by the MariaDB object {} of the same name", operator.name));
+            return Some(format!(
+                "not owned by the MariaDB object {} of the same name",
+                operator.name
+            ));
         }
         let version = match (&operator.version, &operator.version_unknown) {
             (Some(version), _) => format!(" {version}"),
-            (None, Some(unknown)) if unknown.reason != Why::NotAsked.reason() => " (version ?)".to_owned(),
+            (None, Some(unknown)) if unknown.reason != Why::NotAsked.reason() => {
+                " (version ?)".to_owned()
+            }
             (None, _) => String::new(),
         };
-        let suspended = if operator.says.as_ref().is_some_and(|says| says.suspended) { ", suspended" } else { "" };
-        let backup = operator.last_backup(now).map(|words| format!("; {words}")).unwrap_or_default();
-        Some(format!("managed by mariadb-operator{version}{suspended}{backup}"))
+        let suspended = if operator.says.as_ref().is_some_and(|says| says.suspended) {
+            ", suspended"
+        } else {
+            ""
+        };
+        let backup = operator
+            .last_backup(now)
+            .map(|words| format!("; {words}"))
+            .unwrap_or_default();
+        Some(format!(
+            "managed by mariadb-operator{version}{suspended}{backup}"
+        ))
     }
 }
 
@@ -160,8 +185,9 @@ impl OperatorStatus {
     fn new(operator: &Operator) -> Self {
         let (version, version_unknown) = split(&operator.version(), ToString::to_string);
         let (says, says_unknown) = split(&operator.view, OperatorWords::new);
-        let (backups, backups_unknown) =
-            split(&operator.backups, |backups| backups.iter().map(BackupStatus::new).collect::<Vec<_>>());
+        let (backups, backups_unknown) = split(&operator.backups, |backups| {
+            backups.iter().map(BackupStatus::new).collect::<Vec<_>>()
+        });
         Self {
             group: operator.group.name().to_owned(),
             name: operator.name.clone(),
@@ -191,7 +217,10 @@ impl OperatorStatus {
 
     fn last_backup(&self, now: Timestamp) -> Option<String> {
         let backups = self.backups.as_ref()?;
-        let newest = backups.iter().filter_map(|backup| Some((backup.last_success?, &backup.name))).max();
+        let newest = backups
+            .iter()
+            .filter_map(|backup| Some((backup.last_success?, &backup.name)))
+            .max();
         Some(match newest {
             Some((at, name)) => format!("last backup {} ago ({name})", age(at, now)),
             None if backups.is_empty() => "no Backup or PhysicalBackup".to_owned(),

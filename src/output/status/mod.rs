@@ -24,7 +24,8 @@ use self::galera::Transfers;
 pub use self::galera::{ComponentStatus, GaleraStatus, GcacheReach, OtherKind, OtherMember};
 pub use self::list::StatusList;
 pub use self::manager::{
-    BackupStatus, ChartStatus, ConditionStatus, ManagerKind, ManagerStatus, OperatorMode, OperatorStatus, OperatorWords,
+    BackupStatus, ChartStatus, ConditionStatus, ManagerKind, ManagerStatus, OperatorMode,
+    OperatorStatus, OperatorWords,
 };
 pub use self::pod::{PodStatus, Role};
 pub use self::replication::{ReplicaStatus, ReplicationStatus};
@@ -151,8 +152,21 @@ pub struct LastBackupStatus {
 
 impl From<LastBackup> for LastBackupStatus {
     fn from(backup: LastBackup) -> Self {
-        let LastBackup { place, on, method, as_of, size_bytes, .. } = backup;
-        Self { place, on, method: method.name(), as_of, size_bytes }
+        let LastBackup {
+            place,
+            on,
+            method,
+            as_of,
+            size_bytes,
+            ..
+        } = backup;
+        Self {
+            place,
+            on,
+            method: method.name(),
+            as_of,
+            size_bytes,
+        }
     }
 }
 
@@ -225,17 +239,31 @@ pub struct EvidenceStatus {
 impl Status {
     /// The document of one check. `fail_on`: findings of this severity or above set exit code 3.
     #[must_use]
-    pub fn new(seen: &Snapshot, verdict: &Verdict, fail_on: Option<Severity>, flags: &OwnFlags) -> Self {
+    pub fn new(
+        seen: &Snapshot,
+        verdict: &Verdict,
+        fail_on: Option<Severity>,
+        flags: &OwnFlags,
+    ) -> Self {
         let topology = topology::Topology::of(seen);
         let groups = Groups::of(seen);
         let transfers = Transfers::of(seen, &groups);
         let pod = |(ordinal, member): (&Ordinal, &Member)| {
-            PodStatus::new(seen, *ordinal, member, role(*ordinal, member, &topology, &transfers))
+            PodStatus::new(
+                seen,
+                *ordinal,
+                member,
+                role(*ordinal, member, &topology, &transfers),
+            )
         };
         let gaps = decide::unobserved(seen);
         let exit = decide::exit(&verdict.findings, &gaps, fail_on);
-        let mut versions: Vec<_> =
-            seen.members.values().filter_map(|member| member.server.known().ok()).map(|server| &server.version).collect();
+        let mut versions: Vec<_> = seen
+            .members
+            .values()
+            .filter_map(|member| member.server.known().ok())
+            .map(|server| &server.version)
+            .collect();
         versions.sort();
         versions.dedup();
         let needed = gaps.needed.iter().map(|gap| Unseen::new(gap, true));
@@ -252,15 +280,24 @@ impl Status {
             replicas: seen.objects.stateful_set.replicas,
             ready_replicas: ready(seen),
             versions: versions.into_iter().map(ToString::to_string).collect(),
-            findings: verdict.findings.iter().map(|finding| FindingStatus::new(finding, &seen.target, flags)).collect(),
+            findings: verdict
+                .findings
+                .iter()
+                .map(|finding| FindingStatus::new(finding, &seen.target, flags))
+                .collect(),
             pods: seen.members.iter().map(pod).collect(),
-            galera: (topology == topology::Topology::Galera).then(|| GaleraStatus::new(seen, &groups)),
+            galera: (topology == topology::Topology::Galera)
+                .then(|| GaleraStatus::new(seen, &groups)),
             replication: match &topology {
-                topology::Topology::Replication { primary } => Some(ReplicationStatus::new(seen, primary)),
+                topology::Topology::Replication { primary } => {
+                    Some(ReplicationStatus::new(seen, primary))
+                }
                 _ => None,
             },
             last_backup: seen.last_backup().map(Into::into),
-            unseen: needed.chain(gaps.extra.iter().map(|gap| Unseen::new(gap, false))).collect(),
+            unseen: needed
+                .chain(gaps.extra.iter().map(|gap| Unseen::new(gap, false)))
+                .collect(),
             lost: None,
             settled: None,
             exit,
@@ -270,7 +307,10 @@ impl Status {
     /// The API server cannot be reached: without a worse verdict, the present state is unknown.
     #[must_use]
     pub fn lost(mut self, lost: Option<&Lost>) -> Self {
-        self.lost = lost.map(|lost| LostStatus { since: lost.since, message: lost.why.clone() });
+        self.lost = lost.map(|lost| LostStatus {
+            since: lost.since,
+            message: lost.why.clone(),
+        });
         if self.lost.is_some() && self.exit == Exit::Ok {
             self.set_exit(Exit::Unobserved);
         }
@@ -281,8 +321,17 @@ impl Status {
     #[must_use]
     pub fn settled(mut self, first: &Snapshot, settlement: Settlement) -> Self {
         let settled = settlement.is_settled();
-        let moved = settlement.moved.into_iter().chain(settlement.too_soon).collect();
-        self.settled = Some(SettledStatus { settled, first: first.taken, moved, unseen: settlement.unseen });
+        let moved = settlement
+            .moved
+            .into_iter()
+            .chain(settlement.too_soon)
+            .collect();
+        self.settled = Some(SettledStatus {
+            settled,
+            first: first.taken,
+            moved,
+            unseen: settlement.unseen,
+        });
         if !settled && self.exit == Exit::Ok {
             self.set_exit(Exit::Unobserved);
         }
@@ -297,7 +346,11 @@ impl Status {
     /// The primary in a word: a pod, or how many members of the primary component responded.
     fn primary(&self) -> String {
         if let Some(galera) = &self.galera {
-            let primary: Vec<_> = galera.components.iter().filter(|component| component.primary).collect();
+            let primary: Vec<_> = galera
+                .components
+                .iter()
+                .filter(|component| component.primary)
+                .collect();
             return match primary[..] {
                 [] => "none".to_owned(),
                 [one] => format!("{} of {}", one.members.len(), one.size()),
@@ -305,8 +358,14 @@ impl Status {
             };
         }
         match &self.replication {
-            Some(ReplicationStatus { primary: Some(primary), .. }) => primary.clone(),
-            Some(ReplicationStatus { outside_source: Some(_), .. }) => "outside".to_owned(),
+            Some(ReplicationStatus {
+                primary: Some(primary),
+                ..
+            }) => primary.clone(),
+            Some(ReplicationStatus {
+                outside_source: Some(_),
+                ..
+            }) => "outside".to_owned(),
             Some(replication) if !replication.several.is_empty() => "several".to_owned(),
             Some(_) => "?".to_owned(),
             None => "-".to_owned(),
@@ -315,12 +374,20 @@ impl Status {
 }
 
 fn ready(seen: &Snapshot) -> u32 {
-    let ready = seen.expected().filter(|(_, member)| member.pod.as_ref().is_some_and(|pod| pod.ready)).count();
+    let ready = seen
+        .expected()
+        .filter(|(_, member)| member.pod.as_ref().is_some_and(|pod| pod.ready))
+        .count();
     u32::try_from(ready).unwrap_or(u32::MAX)
 }
 
 /// The role of a server. A joiner does not respond to SQL: the other members name it.
-fn role(ordinal: Ordinal, member: &Member, topology: &topology::Topology, transfers: &Transfers) -> Option<Role> {
+fn role(
+    ordinal: Ordinal,
+    member: &Member,
+    topology: &topology::Topology,
+    transfers: &Transfers,
+) -> Option<Role> {
     if transfers.joiners.contains(&ordinal) {
         return Some(Role::Joiner);
     }
@@ -329,7 +396,11 @@ fn role(ordinal: Ordinal, member: &Member, topology: &topology::Topology, transf
     }
     let server = member.server.known().ok()?;
     match topology {
-        topology::Topology::Galera => server.galera.as_ref().filter(|galera| galera.status.connected).map(|_| Role::Member),
+        topology::Topology::Galera => server
+            .galera
+            .as_ref()
+            .filter(|galera| galera.status.connected)
+            .map(|_| Role::Member),
         topology::Topology::Replication { primary } => replication::role(ordinal, server, primary),
         topology::Topology::Single | topology::Topology::Independent => Some(Role::Single),
         topology::Topology::Unknown { .. } => None,
@@ -349,7 +420,11 @@ impl FindingStatus {
             summary: finding.summary.clone(),
             pods: finding.pods.clone(),
             evidence: finding.evidence.iter().map(evidence).collect(),
-            next: finding.next.iter().map(|command| flags.line(command, &target.namespace)).collect(),
+            next: finding
+                .next
+                .iter()
+                .map(|command| flags.line(command, &target.namespace))
+                .collect(),
             reason: finding.reason.as_ref().map(|reason| ReasonStatus {
                 code: reason.rule.map(|rule| rule.code.to_owned()),
                 title: reason.rule.map(|rule| rule.title.to_owned()),
@@ -368,7 +443,9 @@ impl Screen for Status {
 
     fn names(&self) -> Vec<String> {
         match &self.manager.operator {
-            Some(operator) if !self.set_exists => vec![format!("mariadb.{}/{}", operator.group, self.name)],
+            Some(operator) if !self.set_exists => {
+                vec![format!("mariadb.{}/{}", operator.group, self.name)]
+            }
             _ => vec![format!("statefulset.apps/{}", self.name)],
         }
     }

@@ -76,10 +76,17 @@ pub struct PodStatus {
 }
 
 impl PodStatus {
-    pub(super) fn new(seen: &Snapshot, ordinal: Ordinal, member: &Member, role: Option<Role>) -> Self {
+    pub(super) fn new(
+        seen: &Snapshot,
+        ordinal: Ordinal,
+        member: &Member,
+        role: Option<Role>,
+    ) -> Self {
         let pod = member.pod.as_ref();
         let container = pod.and_then(|pod| database(seen, pod));
-        let (server, server_unknown) = split(&member.server, |server| ServerStatus::new(seen, ordinal, server));
+        let (server, server_unknown) = split(&member.server, |server| {
+            ServerStatus::new(seen, ordinal, server)
+        });
         let (files, files_unknown) = split(&member.files, |disk| PodFilesStatus::from(disk));
         Self {
             name: seen.pod_name(ordinal),
@@ -104,12 +111,16 @@ impl PodStatus {
 }
 
 fn database<'a>(seen: &Snapshot, pod: &'a Pod) -> Option<&'a Container> {
-    pod.containers.iter().find(|container| container.name == seen.objects.stateful_set.layout.container)
+    pod.containers
+        .iter()
+        .find(|container| container.name == seen.objects.stateful_set.layout.container)
 }
 
 /// The state in a word or two: that of the server if it responded, else that of the pod.
 fn state(seen: &Snapshot, member: &Member, role: Option<Role>) -> String {
-    let Some(pod) = &member.pod else { return "no pod".to_owned() };
+    let Some(pod) = &member.pod else {
+        return "no pod".to_owned();
+    };
     if let Ok(server) = member.server.known() {
         return server_state(server);
     }
@@ -143,8 +154,12 @@ fn pod_state(pod: &Pod, before: &[Container], container: Option<&Container>) -> 
     }
     let stuck = |container: &Container| match &container.state {
         ContainerState::Waiting { reason, .. } => Some(reason.clone()),
-        ContainerState::Terminated(end) if end.exit_code != 0 || end.signal.is_some() => Some(end.reason.clone()),
-        ContainerState::Running { .. } | ContainerState::Terminated(_) | ContainerState::Unreported => None,
+        ContainerState::Terminated(end) if end.exit_code != 0 || end.signal.is_some() => {
+            Some(end.reason.clone())
+        }
+        ContainerState::Running { .. }
+        | ContainerState::Terminated(_)
+        | ContainerState::Unreported => None,
     };
     if let Some(reason) = before.iter().find_map(stuck) {
         return format!("Init:{reason}");
@@ -245,7 +260,11 @@ impl ServerStatus {
                 binlog_state: server.gtid.binlog_state.to_string(),
             },
             galera: server.galera.as_ref().map(MemberStatus::from),
-            channels: server.channels.iter().map(|channel| ChannelStatus::new(seen, ordinal, channel)).collect(),
+            channels: server
+                .channels
+                .iter()
+                .map(|channel| ChannelStatus::new(seen, ordinal, channel))
+                .collect(),
             replicas_connected: server.replicas_connected,
             connections: server.connections.now,
             connections_limit: server.connections.limit,

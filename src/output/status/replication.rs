@@ -45,13 +45,20 @@ pub struct ErrorStatus {
 
 impl From<&ServerError> for ErrorStatus {
     fn from(error: &ServerError) -> Self {
-        Self { code: error.code, text: error.text.clone() }
+        Self {
+            code: error.code,
+            text: error.text.clone(),
+        }
     }
 }
 
 impl ChannelStatus {
     pub(super) fn new(seen: &Snapshot, replica: Ordinal, channel: &Channel) -> Self {
-        let source = if let Source::Pod(source) = source_of(seen, replica, channel) { Some(source) } else { None };
+        let source = if let Source::Pod(source) = source_of(seen, replica, channel) {
+            Some(source)
+        } else {
+            None
+        };
         Self {
             name: channel.name.clone(),
             source_host: channel.source_host.clone(),
@@ -99,7 +106,12 @@ pub(super) fn state(channels: &[Channel]) -> &'static str {
 
 /// The largest lag of all channels; `None` when one is broken.
 pub(super) fn lag(channels: &[Channel]) -> Option<u64> {
-    channels.iter().map(|channel| channel.lag_seconds).collect::<Option<Vec<u64>>>()?.into_iter().max()
+    channels
+        .iter()
+        .map(|channel| channel.lag_seconds)
+        .collect::<Option<Vec<u64>>>()?
+        .into_iter()
+        .max()
 }
 
 /// The role of a server in a set that replicates.
@@ -156,20 +168,43 @@ pub struct ErrantStatus {
 
 impl From<&Errant> for ErrantStatus {
     fn from(errant: &Errant) -> Self {
-        let Errant { domain, server, from, to } = *errant;
-        Self { domain, server, first: from.to_string(), last: to.to_string(), text: errant.to_string() }
+        let Errant {
+            domain,
+            server,
+            from,
+            to,
+        } = *errant;
+        Self {
+            domain,
+            server,
+            first: from.to_string(),
+            last: to.to_string(),
+            text: errant.to_string(),
+        }
     }
 }
 
 impl ReplicationStatus {
     pub(super) fn new(seen: &Snapshot, primary: &Primary) -> Self {
         let server = |ordinal: Ordinal| seen.members.get(&ordinal)?.server.known().ok();
-        let one = if let Primary::Pod(ordinal) = primary { Some(*ordinal) } else { None };
-        let several = if let Primary::Several(several) = primary { several.iter().copied().collect() } else { Vec::new() };
+        let one = if let Primary::Pod(ordinal) = primary {
+            Some(*ordinal)
+        } else {
+            None
+        };
+        let several = if let Primary::Several(several) = primary {
+            several.iter().copied().collect()
+        } else {
+            Vec::new()
+        };
         let origin = one.and_then(server);
         let replicas = seen.members.keys().filter_map(|ordinal| {
             let replica = server(*ordinal).filter(|server| !server.channels.is_empty())?;
-            let source = |channel| ChannelStatus::new(seen, *ordinal, channel).source().to_owned();
+            let source = |channel| {
+                ChannelStatus::new(seen, *ordinal, channel)
+                    .source()
+                    .to_owned()
+            };
             let errant = origin.map(|origin| replica.errant_against(origin));
             Some(ReplicaStatus {
                 pod: seen.pod_name(*ordinal),
@@ -181,7 +216,10 @@ impl ReplicationStatus {
         Self {
             replicas: replicas.collect(),
             primary: one.map(|ordinal| seen.pod_name(ordinal)),
-            several: several.into_iter().map(|ordinal| seen.pod_name(ordinal)).collect(),
+            several: several
+                .into_iter()
+                .map(|ordinal| seen.pod_name(ordinal))
+                .collect(),
             outside_source: match primary {
                 Primary::Outside { host, port } => Some(format!("{host}:{port}")),
                 Primary::Pod(_) | Primary::Several(_) | Primary::Unclear => None,

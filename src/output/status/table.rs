@@ -46,8 +46,14 @@ pub(super) const fn state_label(state: State) -> Label {
 }
 
 fn headline(status: &Status, out: &mut Styled) {
-    let (state, rest) = status.headline.split_at(status.state.name().len().min(status.headline.len()));
-    out.hanging(vec![Span::new(state_label(status.state), state)], Label::Plain, rest);
+    let (state, rest) = status
+        .headline
+        .split_at(status.state.name().len().min(status.headline.len()));
+    out.hanging(
+        vec![Span::new(state_label(status.state), state)],
+        Label::Plain,
+        rest,
+    );
     let versions = match &status.versions[..] {
         [] => String::new(),
         versions => format!(", MariaDB {}", versions.join(" and ")),
@@ -61,7 +67,10 @@ fn headline(status: &Status, out: &mut Styled) {
     };
     let at = status.taken.strftime("%H:%M:%S UTC");
     let what = if status.set_exists {
-        format!("{topology}{versions}, {}/{} ready", status.ready_replicas, status.replicas)
+        format!(
+            "{topology}{versions}, {}/{} ready",
+            status.ready_replicas, status.replicas
+        )
     } else {
         format!("no StatefulSet, {} replicas requested", status.replicas)
     };
@@ -85,26 +94,50 @@ fn lost(status: &Status, out: &mut Styled) {
 }
 
 fn settled(status: &Status, out: &mut Styled) {
-    let Some(settled) = &status.settled else { return };
-    let between = format!("two checks since {}", settled.first.strftime("%H:%M:%S UTC"));
+    let Some(settled) = &status.settled else {
+        return;
+    };
+    let between = format!(
+        "two checks since {}",
+        settled.first.strftime("%H:%M:%S UTC")
+    );
     if settled.settled {
-        out.hanging(vec![Span::new(Label::Good, "settled")], Label::Plain, &format!(": {between} agree"));
+        out.hanging(
+            vec![Span::new(Label::Good, "settled")],
+            Label::Plain,
+            &format!(": {between} agree"),
+        );
         return;
     }
-    out.hanging(vec![Span::new(Label::Warning, "not settled")], Label::Plain, &format!(": {between} do not agree"));
+    out.hanging(
+        vec![Span::new(Label::Warning, "not settled")],
+        Label::Plain,
+        &format!(": {between} do not agree"),
+    );
     for reason in settled.moved.iter().chain(&settled.unseen) {
         out.hanging(vec![Span::plain("  - ")], Label::Faint, reason);
     }
 }
 
 fn findings(status: &Status, out: &mut Styled) {
-    for finding in status.findings.iter().filter(|finding| finding.code != rules::unseen::EXTRAS_UNREADABLE.code) {
+    for finding in status
+        .findings
+        .iter()
+        .filter(|finding| finding.code != rules::unseen::EXTRAS_UNREADABLE.code)
+    {
         out.end_line();
         let label: Label = finding.severity.into();
-        let head = vec![Span::new(label, finding.severity.name()), Span::plain(format!(" {}  ", finding.code))];
+        let head = vec![
+            Span::new(label, finding.severity.name()),
+            Span::plain(format!(" {}  ", finding.code)),
+        ];
         out.hanging(head, Label::Plain, &finding.summary);
         for evidence in &finding.evidence {
-            out.hanging(vec![Span::plain("  - ")], Label::Faint, &format!("{}: {}", evidence.source, evidence.value));
+            out.hanging(
+                vec![Span::plain("  - ")],
+                Label::Faint,
+                &format!("{}: {}", evidence.source, evidence.value),
+            );
         }
         for command in &finding.next {
             out.plain("  → ").line(Label::Command, command);
@@ -123,14 +156,24 @@ fn pods(status: &Status, wide: bool, out: &mut Styled) {
         column("POD", 0, |_, pod| Span::plain(&pod.name)),
         column("ROLE", 0, role),
         column("STATE", 0, state),
-        if galera { column("SEQNO", 0, seqno) } else { column("GTID", 0, gtid) },
+        if galera {
+            column("SEQNO", 0, seqno)
+        } else {
+            column("GTID", 0, gtid)
+        },
         column("LAG", 0, lag).filter(|_| replicates),
         // One version for all is in the line above.
-        column("VERSION", if status.versions.len() > 1 { 0 } else { 5 }, version),
+        column(
+            "VERSION",
+            if status.versions.len() > 1 { 0 } else { 5 },
+            version,
+        ),
         column("RESTARTS", 2, restarts),
         column("VOLUME", 1, volume),
         column("NODE", 4, |_, pod| text(pod.node.clone())),
-        column("AGE", 3, |status, pod| text(pod.created.map(|created| age(created, status.taken)))),
+        column("AGE", 3, |status, pod| {
+            text(pod.created.map(|created| age(created, status.taken)))
+        }),
         column("IP", 0, |_, pod| text(pod.ip.clone())).filter(|_| wide),
         column("IMAGE", 0, |_, pod| text(pod.image.clone())).filter(|_| wide),
         column("REVISION", 0, |_, pod| text(pod.revision.clone())).filter(|_| wide),
@@ -140,9 +183,18 @@ fn pods(status: &Status, wide: bool, out: &mut Styled) {
         column("CONNECTIONS", 0, connections).filter(|_| wide),
     ];
     let columns: Vec<(Column, Cell)> = columns.into_iter().flatten().collect();
-    let rows: Vec<Vec<Span>> =
-        status.pods.iter().map(|pod| columns.iter().map(|(_, cell)| cell(status, pod)).collect()).collect();
-    out.table(&columns.iter().map(|(column, _)| *column).collect::<Vec<_>>(), &rows);
+    let rows: Vec<Vec<Span>> = status
+        .pods
+        .iter()
+        .map(|pod| columns.iter().map(|(_, cell)| cell(status, pod)).collect())
+        .collect();
+    out.table(
+        &columns
+            .iter()
+            .map(|(column, _)| *column)
+            .collect::<Vec<_>>(),
+        &rows,
+    );
 }
 
 /// `-`: there is none.
@@ -161,7 +213,11 @@ fn said(pod: &PodStatus, value: impl FnOnce(&ServerStatus) -> Option<String>) ->
 
 /// There is no server: no pod, or a container that does not run.
 fn is_down(pod: &PodStatus) -> bool {
-    !pod.exists || pod.server_unknown.as_ref().is_some_and(|unknown| unknown.reason == "NotRunning")
+    !pod.exists
+        || pod
+            .server_unknown
+            .as_ref()
+            .is_some_and(|unknown| unknown.reason == "NotRunning")
 }
 
 fn role(_: &Status, pod: &PodStatus) -> Span {
@@ -189,7 +245,10 @@ fn seqno(_: &Status, pod: &PodStatus) -> Span {
 /// What a replica has applied, or what a primary has logged.
 fn gtid(_: &Status, pod: &PodStatus) -> Span {
     said(pod, |server| {
-        let position = match (server.channels.is_empty(), server.gtid.binlog_pos.is_empty()) {
+        let position = match (
+            server.channels.is_empty(),
+            server.gtid.binlog_pos.is_empty(),
+        ) {
             (false, _) => &server.gtid.slave_pos,
             (true, false) => &server.gtid.binlog_pos,
             (true, true) => &server.gtid.current_pos,
@@ -200,7 +259,11 @@ fn gtid(_: &Status, pod: &PodStatus) -> Span {
 
 fn lag(_: &Status, pod: &PodStatus) -> Span {
     said(pod, |server| {
-        let lags: Option<Vec<u64>> = server.channels.iter().map(|channel| channel.lag_seconds).collect();
+        let lags: Option<Vec<u64>> = server
+            .channels
+            .iter()
+            .map(|channel| channel.lag_seconds)
+            .collect();
         lags?.into_iter().max().map(duration)
     })
 }
@@ -210,8 +273,15 @@ fn version(_: &Status, pod: &PodStatus) -> Span {
 }
 
 fn restarts(_: &Status, pod: &PodStatus) -> Span {
-    let label = if pod.restarts.is_some_and(|restarts| restarts > 0) { Label::Warning } else { Label::Plain };
-    Span { label, ..text(pod.restarts.map(|restarts| restarts.to_string())) }
+    let label = if pod.restarts.is_some_and(|restarts| restarts > 0) {
+        Label::Warning
+    } else {
+        Label::Plain
+    };
+    Span {
+        label,
+        ..text(pod.restarts.map(|restarts| restarts.to_string()))
+    }
 }
 
 fn volume(_: &Status, pod: &PodStatus) -> Span {
@@ -230,19 +300,41 @@ fn volume(_: &Status, pod: &PodStatus) -> Span {
 }
 
 fn gcache(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| server.galera.as_ref()?.cached_downto.as_ref().map(|seqno| format!("from {seqno}")))
+    said(pod, |server| {
+        server
+            .galera
+            .as_ref()?
+            .cached_downto
+            .as_ref()
+            .map(|seqno| format!("from {seqno}"))
+    })
 }
 
 fn paused(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| server.galera.as_ref().map(|galera| percent(galera.flow_control.paused_fraction)))
+    said(pod, |server| {
+        server
+            .galera
+            .as_ref()
+            .map(|galera| percent(galera.flow_control.paused_fraction))
+    })
 }
 
 fn queue(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| server.galera.as_ref().map(|galera| galera.receive_queue.clone()))
+    said(pod, |server| {
+        server
+            .galera
+            .as_ref()
+            .map(|galera| galera.receive_queue.clone())
+    })
 }
 
 fn connections(_: &Status, pod: &PodStatus) -> Span {
-    said(pod, |server| Some(format!("{}/{}", server.connections, server.connections_limit)))
+    said(pod, |server| {
+        Some(format!(
+            "{}/{}",
+            server.connections, server.connections_limit
+        ))
+    })
 }
 
 pub(super) fn percent(fraction: f64) -> String {
@@ -257,24 +349,45 @@ fn reasons(status: &Status, out: &mut Styled) {
         let files = pod.files_unknown.as_ref().map(|unknown| &unknown.message);
         let reasons = match (server, files) {
             (Some(server), Some(files)) if server == files => vec![server.clone()],
-            _ => server.into_iter().cloned().chain(files.map(|files| format!("files: {files}"))).collect(),
+            _ => server
+                .into_iter()
+                .cloned()
+                .chain(files.map(|files| format!("files: {files}")))
+                .collect(),
         };
         for reason in reasons {
-            let reason = if reason == Why::NotAsked.to_string() { format!("{reason} (--no-exec)") } else { reason };
+            let reason = if reason == Why::NotAsked.to_string() {
+                format!("{reason} (--no-exec)")
+            } else {
+                reason
+            };
             pods.entry(reason).or_default().push(&pod.name);
         }
     }
     for (reason, pods) in pods {
-        out.hanging(vec![Span::new(Label::Warning, "? ")], Label::Plain, &format!("{}: {reason}", pods.join(", ")));
+        out.hanging(
+            vec![Span::new(Label::Warning, "? ")],
+            Label::Plain,
+            &format!("{}: {reason}", pods.join(", ")),
+        );
     }
 }
 
 /// The last line: optional facts that could not be read, for lack of a permission or otherwise.
 fn missing(status: &Status, out: &mut Styled) {
-    let (forbidden, failed): (Vec<&Unseen>, Vec<&Unseen>) =
-        status.unseen.iter().filter(|unseen| !unseen.needed).partition(|unseen| unseen.reason == "Forbidden");
-    let permissions: Vec<&str> = forbidden.iter().map(|unseen| unseen.message.trim_start_matches("you may not ")).collect();
-    let failed: Vec<String> = failed.iter().map(|unseen| format!("{} ({})", unseen.fact, unseen.message)).collect();
+    let (forbidden, failed): (Vec<&Unseen>, Vec<&Unseen>) = status
+        .unseen
+        .iter()
+        .filter(|unseen| !unseen.needed)
+        .partition(|unseen| unseen.reason == "Forbidden");
+    let permissions: Vec<&str> = forbidden
+        .iter()
+        .map(|unseen| unseen.message.trim_start_matches("you may not "))
+        .collect();
+    let failed: Vec<String> = failed
+        .iter()
+        .map(|unseen| format!("{} ({})", unseen.fact, unseen.message))
+        .collect();
     let mut parts = Vec::new();
     if !permissions.is_empty() {
         parts.push(format!("missing permissions: {}", permissions.join(", ")));
@@ -284,6 +397,10 @@ fn missing(status: &Status, out: &mut Styled) {
     }
     if !parts.is_empty() {
         out.end_line();
-        out.hanging(Vec::new(), Label::Faint, &format!("{}; the verdict does not depend on this", parts.join("; ")));
+        out.hanging(
+            Vec::new(),
+            Label::Faint,
+            &format!("{}; the verdict does not depend on this", parts.join("; ")),
+        );
     }
 }

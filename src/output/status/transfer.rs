@@ -38,7 +38,8 @@ pub struct TransferStatus {
 impl TransferStatus {
     pub(super) fn new(seen: &Snapshot, transfer: &Transfer) -> Self {
         let name = |ordinal: Option<Ordinal>| ordinal.map(|ordinal| seen.pod_name(ordinal));
-        let (received_bytes, received_bytes_unknown) = split(&transfer.received, ToString::to_string);
+        let (received_bytes, received_bytes_unknown) =
+            split(&transfer.received, ToString::to_string);
         let (total_bytes, total_bytes_unknown) = split(&transfer.total, ToString::to_string);
         Self {
             joiner: name(transfer.joiner),
@@ -59,12 +60,33 @@ impl TransferStatus {
         let pod = |name: &Option<String>| name.clone().unwrap_or_else(|| "?".to_owned());
         let bytes = |text: &String| Bytes(text.parse().unwrap_or_default()).to_string();
         let mut words = format!("{} → {}", pod(&self.donor), pod(&self.joiner));
-        let Some(method) = &self.method else { return words };
-        words.push_str(&format!(" by {method}: {}", self.received_bytes.as_ref().map_or_else(|| "?".to_owned(), bytes)));
-        words.extend(self.total_bytes.as_ref().map(|total| format!(" of about {}", bytes(total))));
-        words.extend(self.running_seconds.map(|running| format!(" in {}", duration(running))));
-        words.extend(self.bytes_per_second.as_ref().map(|pace| format!(", {}/s", bytes(pace))));
-        words.extend(self.seconds_left.map(|left| format!(", at least {} left", duration(left))));
+        let Some(method) = &self.method else {
+            return words;
+        };
+        words.push_str(&format!(
+            " by {method}: {}",
+            self.received_bytes
+                .as_ref()
+                .map_or_else(|| "?".to_owned(), bytes)
+        ));
+        words.extend(
+            self.total_bytes
+                .as_ref()
+                .map(|total| format!(" of about {}", bytes(total))),
+        );
+        words.extend(
+            self.running_seconds
+                .map(|running| format!(" in {}", duration(running))),
+        );
+        words.extend(
+            self.bytes_per_second
+                .as_ref()
+                .map(|pace| format!(", {}/s", bytes(pace))),
+        );
+        words.extend(
+            self.seconds_left
+                .map(|left| format!(", at least {} left", duration(left))),
+        );
         words
     }
 }

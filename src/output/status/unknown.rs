@@ -17,7 +17,10 @@ pub struct Unknown {
 
 impl From<&Why> for Unknown {
     fn from(why: &Why) -> Self {
-        Self { reason: why.reason().to_owned(), message: why.to_string() }
+        Self {
+            reason: why.reason().to_owned(),
+            message: why.to_string(),
+        }
     }
 }
 
@@ -48,6 +51,12 @@ impl Unseen {
     #[must_use]
     pub fn new(gap: &Gap, needed: bool) -> Self {
         let Unknown { reason, message } = (&gap.why).into();
-        Self { fact: gap.fact.to_owned(), pod: gap.pod.clone(), needed, reason, message }
+        Self {
+            fact: gap.fact.to_owned(),
+            pod: gap.pod.clone(),
+            needed,
+            reason,
+            message,
+        }
     }
 }

@@ -19,14 +19,22 @@ impl Status {
         Self {
             taken: unmade.taken,
             topology: TopologyStatus::Unknown,
-            manager: ManagerStatus { kind: ManagerKind::Operator, chart: None, operator },
+            manager: ManagerStatus {
+                kind: ManagerKind::Operator,
+                chart: None,
+                operator,
+            },
             state: verdict.state,
             exit_code: exit.code(),
             set_exists: false,
             replicas: unmade.view.spec.replicas,
             ready_replicas: 0,
             versions: Vec::new(),
-            findings: verdict.findings.iter().map(|finding| FindingStatus::new(finding, &target, flags)).collect(),
+            findings: verdict
+                .findings
+                .iter()
+                .map(|finding| FindingStatus::new(finding, &target, flags))
+                .collect(),
             headline: verdict.headline,
             namespace: target.namespace,
             name: target.name,
@@ -44,7 +52,9 @@ impl Status {
     /// Adds why `MariaDB` objects without a StatefulSet could not be listed.
     #[must_use]
     pub fn unlisted(mut self, why: Option<&Why>) -> Self {
-        let unseen = why.map(of_objects).filter(|unseen| !self.unseen.contains(unseen));
+        let unseen = why
+            .map(of_objects)
+            .filter(|unseen| !self.unseen.contains(unseen));
         self.unseen.extend(unseen);
         self
     }
@@ -52,5 +62,12 @@ impl Status {
 
 /// The objects of operators could not be listed.
 pub(super) fn of_objects(why: &Why) -> Unseen {
-    Unseen::new(&Gap { fact: "mariadbs", pod: None, why: why.clone() }, false)
+    Unseen::new(
+        &Gap {
+            fact: "mariadbs",
+            pod: None,
+            why: why.clone(),
+        },
+        false,
+    )
 }

@@ -95,14 +95,22 @@ impl ChangedVolume {
             "failed" => ("failed", Label::Error),
             _ => ("not changed", Label::Warning),
         };
-        let first = vec![Span::plain("  "), Span::new(label, word), Span::plain(format!("  {}: ", self.name))];
+        let first = vec![
+            Span::plain("  "),
+            Span::new(label, word),
+            Span::plain(format!("  {}: ", self.name)),
+        ];
         out.hanging(first, Label::Plain, &self.because);
         let indent = || vec![Span::plain("      ")];
         if let Some(consequence) = &self.consequence {
             out.hanging(indent(), Label::Faint, consequence);
         }
         if let (true, Some(loss)) = (self.consequence.is_some(), &self.loss) {
-            out.hanging(vec![Span::new(Label::Error, "      lost: ")], Label::Error, loss);
+            out.hanging(
+                vec![Span::new(Label::Error, "      lost: ")],
+                Label::Error,
+                loss,
+            );
         }
         if let Some(server) = &self.server {
             out.hanging(indent(), Label::Faint, &format!("API server: {server}"));
@@ -150,9 +158,17 @@ impl VolumeChange {
             outcome: outcome.to_owned(),
             message: report.message.clone(),
             code: report.rule.map(|rule| rule.code.to_owned()),
-            volumes: report.items.iter().map(|item| ChangedVolume::new(target, item)).collect(),
+            volumes: report
+                .items
+                .iter()
+                .map(|item| ChangedVolume::new(target, item))
+                .collect(),
             notes: report.notes.clone(),
-            next: report.next.iter().map(|command| flags.line(command, &target.namespace)).collect(),
+            next: report
+                .next
+                .iter()
+                .map(|command| flags.line(command, &target.namespace))
+                .collect(),
             left: report.left.clone(),
             exit_code: exit.code(),
             exit,
@@ -161,7 +177,11 @@ impl VolumeChange {
 
     #[must_use]
     pub fn exiting(self, exit: Exit) -> Self {
-        Self { exit, exit_code: exit.code(), ..self }
+        Self {
+            exit,
+            exit_code: exit.code(),
+            ..self
+        }
     }
 }
 
@@ -169,7 +189,10 @@ impl Screen for VolumeChange {
     const KIND: &'static str = "VolumeChange";
 
     fn screen(&self, _wide: bool, out: &mut Styled) {
-        let told = matches!(self.outcome.as_str(), "declined" | "notConfirmed" | "nothingToDo");
+        let told = matches!(
+            self.outcome.as_str(),
+            "declined" | "notConfirmed" | "nothingToDo"
+        );
         if !told {
             self.volumes.iter().for_each(|volume| volume.line(out));
         }
@@ -178,7 +201,10 @@ impl Screen for VolumeChange {
             Exit::Declined => Label::Warning,
             _ => Label::Error,
         };
-        let first = self.code.as_ref().map(|code| Span::new(Label::Error, format!("{code} ")));
+        let first = self
+            .code
+            .as_ref()
+            .map(|code| Span::new(Label::Error, format!("{code} ")));
         out.hanging(first.into_iter().collect(), label, &self.message);
         for note in &self.notes {
             out.hanging(Vec::new(), Label::Plain, note);
@@ -187,21 +213,31 @@ impl Screen for VolumeChange {
             out.plain("  → ").line(Label::Command, next.as_str());
         }
         if let Some(code) = &self.code {
-            out.plain("Why: ").line(Label::Command, format!("kubectl mariadb explain {code}"));
+            out.plain("Why: ")
+                .line(Label::Command, format!("kubectl mariadb explain {code}"));
         }
         if self.outcome == "planned" {
             out.line(Label::Faint, "Nothing was changed.");
         }
         if !self.left.is_empty() {
-            let text = format!("not removed yet: {}; Kubernetes ends and removes them", self.left.join(", "));
+            let text = format!(
+                "not removed yet: {}; Kubernetes ends and removes them",
+                self.left.join(", ")
+            );
             out.hanging(vec![Span::new(Label::Warning, "! ")], Label::Plain, &text);
         }
     }
 
     /// PVCs that were changed, or would be.
     fn names(&self) -> Vec<String> {
-        let changed = |volume: &&ChangedVolume| !matches!(volume.result.as_str(), "kept" | "notReached" | "failed");
-        self.volumes.iter().filter(changed).map(|volume| format!("persistentvolumeclaim/{}", volume.name)).collect()
+        let changed = |volume: &&ChangedVolume| {
+            !matches!(volume.result.as_str(), "kept" | "notReached" | "failed")
+        };
+        self.volumes
+            .iter()
+            .filter(changed)
+            .map(|volume| format!("persistentvolumeclaim/{}", volume.name))
+            .collect()
     }
 
     fn exit(&self) -> Exit {

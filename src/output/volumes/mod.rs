@@ -99,8 +99,19 @@ pub struct UnseenKind {
 
 impl VolumeStatus {
     fn new(entry: &Entry) -> Self {
-        let Entry { namespace, volume, belongs, mounted_by, used, stands, reclaim, verdict } = entry;
-        let (mounted_by, mounted_by_unknown) = split(mounted_by, |pods: &BTreeSet<String>| pods.iter().cloned().collect());
+        let Entry {
+            namespace,
+            volume,
+            belongs,
+            mounted_by,
+            used,
+            stands,
+            reclaim,
+            verdict,
+        } = entry;
+        let (mounted_by, mounted_by_unknown) = split(mounted_by, |pods: &BTreeSet<String>| {
+            pods.iter().cloned().collect()
+        });
         let (used_bytes, used_unknown) = split(used, |used| *used);
         let (reclaim_policy, reclaim_policy_unknown) = split(reclaim, Clone::clone);
         let (position, position_unknown) = match stands {
@@ -155,7 +166,11 @@ impl VolumeList {
     pub fn new(found: &VolumeInventory, left: Vec<String>) -> Self {
         let unseen = found.unseen.iter().map(|(fact, why)| {
             let Unknown { reason, message } = why.into();
-            UnseenKind { fact: (*fact).to_owned(), reason, message }
+            UnseenKind {
+                fact: (*fact).to_owned(),
+                reason,
+                message,
+            }
         });
         Self {
             taken: found.taken,
@@ -183,7 +198,13 @@ fn row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
         Some(pods) => Span::plain(pods.join(",")),
     };
     let used = item.used_bytes.map_or_else(
-        || if item.position.as_deref() == Some("noData") { Span::new(Label::Faint, "-") } else { unknown() },
+        || {
+            if item.position.as_deref() == Some("noData") {
+                Span::new(Label::Faint, "-")
+            } else {
+                unknown()
+            }
+        },
         |bytes| Span::plain(format!("{}Mi", bytes >> 20)),
     );
     let position = match item.position.as_deref() {
@@ -200,14 +221,41 @@ fn row(item: &VolumeStatus, wide: bool) -> Vec<Span> {
         "keep" => Span::new(Label::Warning, "left over: keep"),
         _ => Span::new(Label::Error, "being deleted"),
     };
-    let sure = if item.belongs_by == "name" { format!("{}?", item.cluster) } else { item.cluster.clone() };
-    let pod = if item.belongs_by == "podTemplate" { "all".to_owned() } else { item.ordinal.to_string() };
-    let mut row = vec![Span::plain(&item.name), Span::plain(sure), Span::plain(pod), mounted];
+    let sure = if item.belongs_by == "name" {
+        format!("{}?", item.cluster)
+    } else {
+        item.cluster.clone()
+    };
+    let pod = if item.belongs_by == "podTemplate" {
+        "all".to_owned()
+    } else {
+        item.ordinal.to_string()
+    };
+    let mut row = vec![
+        Span::plain(&item.name),
+        Span::plain(sure),
+        Span::plain(pod),
+        mounted,
+    ];
     row.push(item.capacity.as_ref().map_or_else(unknown, Span::plain));
-    row.extend([used, position, item.reclaim_policy.as_ref().map_or_else(unknown, Span::plain)]);
+    row.extend([
+        used,
+        position,
+        item.reclaim_policy
+            .as_ref()
+            .map_or_else(unknown, Span::plain),
+    ]);
     if wide {
-        row.push(item.storage_class.as_ref().map_or_else(|| Span::new(Label::Faint, "-"), Span::plain));
-        row.push(item.volume.as_ref().map_or_else(|| Span::new(Label::Faint, "-"), Span::plain));
+        row.push(
+            item.storage_class
+                .as_ref()
+                .map_or_else(|| Span::new(Label::Faint, "-"), Span::plain),
+        );
+        row.push(
+            item.volume
+                .as_ref()
+                .map_or_else(|| Span::new(Label::Faint, "-"), Span::plain),
+        );
     }
     row.push(verdict);
     row
@@ -226,12 +274,28 @@ impl Screen for VolumeList {
 
     fn screen(&self, wide: bool, out: &mut Styled) {
         if self.items.is_empty() {
-            let whence = self.namespace.as_ref().map_or_else(|| "any namespace".to_owned(), |one| format!("namespace {one}"));
-            out.line(Label::Plain, format!("No PVC of a MariaDB StatefulSet found in {whence}."));
+            let whence = self.namespace.as_ref().map_or_else(
+                || "any namespace".to_owned(),
+                |one| format!("namespace {one}"),
+            );
+            out.line(
+                Label::Plain,
+                format!("No PVC of a MariaDB StatefulSet found in {whence}."),
+            );
         } else {
             let column = |head, yields| Column { head, yields };
-            let mut columns = vec![column("NAME", 0), column("CLUSTER", 4), column("POD", 5), column("MOUNTED", 0)];
-            columns.extend([column("SIZE", 1), column("USED", 2), column("POSITION", 0), column("RECLAIM", 3)]);
+            let mut columns = vec![
+                column("NAME", 0),
+                column("CLUSTER", 4),
+                column("POD", 5),
+                column("MOUNTED", 0),
+            ];
+            columns.extend([
+                column("SIZE", 1),
+                column("USED", 2),
+                column("POSITION", 0),
+                column("RECLAIM", 3),
+            ]);
             if wide {
                 columns.extend([column("CLASS", 6), column("VOLUME", 7)]);
             }
@@ -239,29 +303,52 @@ impl Screen for VolumeList {
             let mut rows: Vec<Vec<Span>> = self.items.iter().map(|item| row(item, wide)).collect();
             if self.namespace.is_none() {
                 columns.insert(0, column("NAMESPACE", 0));
-                rows.iter_mut().zip(&self.items).for_each(|(row, item)| row.insert(0, Span::plain(&item.namespace)));
+                rows.iter_mut()
+                    .zip(&self.items)
+                    .for_each(|(row, item)| row.insert(0, Span::plain(&item.namespace)));
             }
             out.table(&columns, &rows);
         }
-        let told = self.items.iter().filter_map(|item| Some((item, item.because.as_ref()?)));
+        let told = self
+            .items
+            .iter()
+            .filter_map(|item| Some((item, item.because.as_ref()?)));
         for (item, because) in told {
-            let place = if self.namespace.is_none() { format!("{}/", item.namespace) } else { String::new() };
-            out.hanging(vec![Span::plain(format!("{place}{}: ", item.name))], Label::Plain, because);
+            let place = if self.namespace.is_none() {
+                format!("{}/", item.namespace)
+            } else {
+                String::new()
+            };
+            out.hanging(
+                vec![Span::plain(format!("{place}{}: ", item.name))],
+                Label::Plain,
+                because,
+            );
         }
         for why in &self.unread {
             out.hanging(vec![Span::new(Label::Warning, "! ")], Label::Plain, why);
         }
         if !self.left.is_empty() {
-            let text = format!("not removed yet: {}; Kubernetes ends and removes them", self.left.join(", "));
+            let text = format!(
+                "not removed yet: {}; Kubernetes ends and removes them",
+                self.left.join(", ")
+            );
             out.hanging(vec![Span::new(Label::Warning, "! ")], Label::Plain, &text);
         }
         for unseen in &self.unseen {
-            out.hanging(Vec::new(), Label::Faint, &format!("{} could not be listed: {}", unseen.fact, unseen.message));
+            out.hanging(
+                Vec::new(),
+                Label::Faint,
+                &format!("{} could not be listed: {}", unseen.fact, unseen.message),
+            );
         }
     }
 
     fn names(&self) -> Vec<String> {
-        self.items.iter().map(|item| format!("persistentvolumeclaim/{}", item.name)).collect()
+        self.items
+            .iter()
+            .map(|item| format!("persistentvolumeclaim/{}", item.name))
+            .collect()
     }
 
     fn exit(&self) -> Exit {

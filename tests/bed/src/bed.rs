@@ -41,7 +41,12 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { nodes: 3, api_only: false, operator: false, progress: Progress::new() }
+        Self {
+            nodes: 3,
+            api_only: false,
+            operator: false,
+            progress: Progress::new(),
+        }
     }
 }
 
@@ -64,7 +69,9 @@ impl Bed {
     /// # Errors
     /// If no bed can have this name.
     pub fn open(name: &str) -> Result<Self> {
-        Ok(Self { layout: Layout::new(name)? })
+        Ok(Self {
+            layout: Layout::new(name)?,
+        })
     }
 
     #[must_use]
@@ -138,8 +145,15 @@ impl Bed {
         let found = self.nodes().into_iter().find(|node| node.name() == name);
         found.with_context(|| {
             let names: Vec<String> = self.nodes().iter().map(Node::name).collect();
-            let has = if names.is_empty() { String::from("it has none") } else { format!("it has {}", names.join(", ")) };
-            format!("The bed {} has no node {name:?}; {has}.", self.layout.name())
+            let has = if names.is_empty() {
+                String::from("it has none")
+            } else {
+                format!("it has {}", names.join(", "))
+            };
+            format!(
+                "The bed {} has no node {name:?}; {has}.",
+                self.layout.name()
+            )
         })
     }
 
@@ -148,7 +162,9 @@ impl Bed {
     pub fn nodes(&self) -> Vec<Node> {
         let shape = self.shape().filter(|shape| !shape.api_only);
         let numbers = 1..=shape.map_or(0, |shape| shape.nodes);
-        numbers.filter_map(|number| self.node(number).ok()).collect()
+        numbers
+            .filter_map(|number| self.node(number).ok())
+            .collect()
     }
 
     /// What runs of the bed.
@@ -176,7 +192,10 @@ impl Bed {
         host::prepare(progress)?;
         let (kubernetes, images) = build(options)?;
         let _lock = lock()?;
-        let shape = Shape { nodes: options.nodes, api_only: options.api_only };
+        let shape = Shape {
+            nodes: options.nodes,
+            api_only: options.api_only,
+        };
         let doing = format!("starting the bed {}", self.layout.name());
         progress
             .during(doing, Some(USUAL_UP), |step| {
@@ -193,7 +212,11 @@ impl Bed {
         }
         // Nodes that got other images have lost its one.
         let operator = options.operator || (!options.api_only && operator::is_wanted(self));
-        if operator { operator::install(self, progress) } else { Ok(()) }
+        if operator {
+            operator::install(self, progress)
+        } else {
+            Ok(())
+        }
     }
 
     fn prepare_state(&self, kubernetes: &Path, shape: Shape) -> Result<()> {
@@ -214,7 +237,9 @@ impl Bed {
     fn start(&self, images: Option<&Path>, progress: &Progress, step: &Step) -> Result<()> {
         step.note("etcd and API server");
         if let Err(cause) = self.part(Part::Etcd).start() {
-            progress.say(&format!("The state that the bed kept is of no use, so it begins anew: {cause:#}"));
+            progress.say(&format!(
+                "The state that the bed kept is of no use, so it begins anew: {cause:#}"
+            ));
             self.forget()?;
             self.part(Part::Etcd).start()?;
         }
@@ -224,7 +249,9 @@ impl Bed {
             let boots: Vec<_> = self
                 .nodes()
                 .into_iter()
-                .map(|node| scope.spawn(move || node.bring_up(images).map(|new| new.then_some(node))))
+                .map(|node| {
+                    scope.spawn(move || node.bring_up(images).map(|new| new.then_some(node)))
+                })
                 .collect();
             self.api_server().wait_ready()?;
             if boots.is_empty() {
@@ -237,7 +264,9 @@ impl Bed {
             step.note("nodes");
             let mut started = Vec::new();
             for boot in boots {
-                let node = boot.join().map_err(|_| anyhow::anyhow!("A node's start panicked."))??;
+                let node = boot
+                    .join()
+                    .map_err(|_| anyhow::anyhow!("A node's start panicked."))??;
                 started.extend(node);
             }
             self.wait_nodes(&started)?;
@@ -256,7 +285,12 @@ impl Bed {
                 fs::remove_dir_all(node.layout().root())?;
                 if wanted > 0 {
                     self.api_server().wait_ready()?;
-                    output(&mut self.kubectl(&["delete", "node", &node.name(), "--ignore-not-found"]))?;
+                    output(&mut self.kubectl(&[
+                        "delete",
+                        "node",
+                        &node.name(),
+                        "--ignore-not-found",
+                    ]))?;
                 }
             }
         }
@@ -283,7 +317,10 @@ impl Bed {
     fn wait_nodes(&self, started: &[Node]) -> Result<()> {
         let lease = |node: &Node| {
             let of = format!("lease/{}", node.name());
-            let renewed = ["--namespace=kube-node-lease", "--output=jsonpath={.spec.renewTime}"];
+            let renewed = [
+                "--namespace=kube-node-lease",
+                "--output=jsonpath={.spec.renewTime}",
+            ];
             output(self.kubectl(&["get", &of]).args(renewed)).unwrap_or_default()
         };
         let before: Vec<String> = started.iter().map(&lease).collect();
@@ -301,7 +338,10 @@ impl Bed {
         let mut wait = self.kubectl(&["wait", "--for=condition=Ready", "--timeout=120s", "node"]);
         output(wait.args(&names)).with_context(|| {
             let log = self.layout.root().join("nodes");
-            format!("Not every node is ready; their logs are in {}.", log.display())
+            format!(
+                "Not every node is ready; their logs are in {}.",
+                log.display()
+            )
         })?;
         Ok(())
     }
@@ -311,7 +351,8 @@ impl Bed {
         let resolves = |node: &Node| {
             let enter = format!("--net={}", node.layout().network().display());
             let mut ask = command(&["nsenter", &enter]);
-            ask.arg(self.layout.bin().join("bed")).args(["resolve", "kubernetes.default.svc.cluster.local"]);
+            ask.arg(self.layout.bin().join("bed"))
+                .args(["resolve", "kubernetes.default.svc.cluster.local"]);
             output(&mut ask).is_ok()
         };
         for node in self.nodes() {
@@ -362,7 +403,10 @@ impl Bed {
                 .filter(|node| node.layout().root().exists() || node.layout().network().exists())
                 .map(|node| scope.spawn(move || node.power_off()))
                 .collect();
-            nodes.into_iter().try_for_each(|node| node.join().map_err(|_| anyhow::anyhow!("A node's end panicked."))?)
+            nodes.into_iter().try_for_each(|node| {
+                node.join()
+                    .map_err(|_| anyhow::anyhow!("A node's end panicked."))?
+            })
         })
     }
 
@@ -403,7 +447,9 @@ fn build(options: &Options) -> Result<(PathBuf, Option<PathBuf>)> {
     std::thread::scope(|scope| {
         let kubernetes = scope.spawn(|| components::kubernetes(&cache, progress));
         let archives = images::all(&cache, progress);
-        let kubernetes = kubernetes.join().map_err(|_| anyhow::anyhow!("The build of Kubernetes panicked."))??;
+        let kubernetes = kubernetes
+            .join()
+            .map_err(|_| anyhow::anyhow!("The build of Kubernetes panicked."))??;
         Ok((kubernetes, Some(template(&cache, progress, &archives?)?)))
     })
 }
@@ -412,7 +458,9 @@ fn build(options: &Options) -> Result<(PathBuf, Option<PathBuf>)> {
 fn lock() -> Result<File> {
     fs::create_dir_all(STATE)?;
     let folder = File::open(STATE)?;
-    folder.lock().with_context(|| format!("{STATE} cannot be locked"))?;
+    folder
+        .lock()
+        .with_context(|| format!("{STATE} cannot be locked"))?;
     Ok(folder)
 }
 

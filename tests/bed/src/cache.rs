@@ -57,7 +57,12 @@ impl Cache {
     ///
     /// # Errors
     /// Whatever `build` returned (nothing is kept then), or a file system error.
-    pub fn get(&self, kind: &str, inputs_digest: &str, build: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
+    pub fn get(
+        &self,
+        kind: &str,
+        inputs_digest: &str,
+        build: impl FnOnce(&Path) -> Result<()>,
+    ) -> Result<PathBuf> {
         for part in [kind, inputs_digest] {
             let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
             ensure!(
@@ -69,7 +74,8 @@ impl Cache {
             return Ok(place);
         }
         let folder = self.root.join(kind);
-        fs::create_dir_all(&folder).with_context(|| format!("The cache folder {} cannot be made", folder.display()))?;
+        fs::create_dir_all(&folder)
+            .with_context(|| format!("The cache folder {} cannot be made", folder.display()))?;
         let lock = File::create(folder.join(format!(".{inputs_digest}.lock")))?;
         lock.lock()?;
         // Another process may have built it while this one waited for the lock.
@@ -118,12 +124,18 @@ where
         hash.update((input.len() as u64).to_be_bytes());
         hash.update(input);
     }
-    hash.finalize().iter().take(16).map(|byte| format!("{byte:02x}")).collect()
+    hash.finalize()
+        .iter()
+        .take(16)
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 fn remove_tree(path: &Path) -> Result<()> {
     match fs::remove_dir_all(path) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e).with_context(|| format!("{} cannot be removed", path.display())),
+        Err(e) if e.kind() != io::ErrorKind::NotFound => {
+            Err(e).with_context(|| format!("{} cannot be removed", path.display()))
+        }
         _ => Ok(()),
     }
 }
@@ -152,7 +164,9 @@ mod tests {
         assert_eq!(cache.find("kind", "abc"), None);
         let first = cache.get("kind", "abc", write).unwrap();
         assert_eq!(fs::read(first.join("file")).unwrap(), b"content");
-        let again = cache.get("kind", "abc", |_| bail!("must not be built again")).unwrap();
+        let again = cache
+            .get("kind", "abc", |_| bail!("must not be built again"))
+            .unwrap();
         assert_eq!(first, again);
         assert_eq!(cache.find("kind", "abc"), Some(first));
     }

@@ -22,7 +22,12 @@ pub(crate) fn make(group: &Path) -> Result<()> {
         );
     }
     for hierarchy in hierarchies {
-        make_in(&hierarchy, group).with_context(|| format!("The cgroup {} cannot be made", hierarchy.join(group).display()))?;
+        make_in(&hierarchy, group).with_context(|| {
+            format!(
+                "The cgroup {} cannot be made",
+                hierarchy.join(group).display()
+            )
+        })?;
     }
     Ok(())
 }
@@ -32,7 +37,10 @@ pub(crate) fn make(group: &Path) -> Result<()> {
 /// # Errors
 /// If something is left after five seconds: an ended process leaves its group a little later.
 pub(crate) fn remove(group: &Path) -> Result<()> {
-    let places: Vec<PathBuf> = hierarchies(Path::new(ROOT)).iter().map(|hierarchy| hierarchy.join(group)).collect();
+    let places: Vec<PathBuf> = hierarchies(Path::new(ROOT))
+        .iter()
+        .map(|hierarchy| hierarchy.join(group))
+        .collect();
     let gone = wait_until(Duration::from_secs(5), || {
         places.iter().for_each(|place| remove_below(place));
         !places.iter().any(|place| place.exists())
@@ -73,7 +81,9 @@ fn collect(folder: &Path, part: &str, found: &mut Vec<u32>) {
         let procs = fs::read_to_string(folder.join("cgroup.procs")).unwrap_or_default();
         found.extend(procs.lines().filter_map(|line| line.parse::<u32>().ok()));
     }
-    subfolders(folder).iter().for_each(|below| collect(below, part, found));
+    subfolders(folder)
+        .iter()
+        .for_each(|below| collect(below, part, found));
 }
 
 /// One folder for v2; one per mounted controller for v1.
@@ -127,21 +137,32 @@ fn favour(place: &Path) -> Result<()> {
 fn hand_down(place: &Path) -> Result<()> {
     let controllers = fs::read_to_string(place.join("cgroup.controllers"))?;
     let wanted = ["cpu", "cpuset", "memory", "pids", "io", "hugetlb"];
-    for controller in controllers.split_whitespace().filter(|c| wanted.contains(c)) {
-        fs::write(place.join("cgroup.subtree_control"), format!("+{controller}"))?;
+    for controller in controllers
+        .split_whitespace()
+        .filter(|c| wanted.contains(c))
+    {
+        fs::write(
+            place.join("cgroup.subtree_control"),
+            format!("+{controller}"),
+        )?;
     }
     Ok(())
 }
 
 fn remove_below(place: &Path) {
-    subfolders(place).iter().for_each(|below| remove_below(below));
+    subfolders(place)
+        .iter()
+        .for_each(|below| remove_below(below));
     // A group that still holds an ending process is tried again by `remove`.
     let _ = fs::remove_dir(place);
 }
 
 fn subfolders(place: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(place).into_iter().flatten().flatten();
-    entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).map(|entry| entry.path()).collect()
+    entries
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+        .map(|entry| entry.path())
+        .collect()
 }
 
 #[cfg(test)]

@@ -22,7 +22,9 @@ pub fn command<S: AsRef<std::ffi::OsStr>>(words: &[S]) -> Command {
 /// # Errors
 /// If it cannot be started or fails; the message holds the command line and its output.
 pub fn output(command: &mut Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("`{}` cannot be started", spoken(command)))?;
+    let output = command
+        .output()
+        .with_context(|| format!("`{}` cannot be started", spoken(command)))?;
     checked(command, &output)
 }
 
@@ -74,7 +76,10 @@ mod tests {
         let ok = output(&mut command(&["sh", "-c", "echo a; echo b"])).unwrap();
         assert_eq!(ok, "a\nb");
         let failed = output(&mut command(&["sh", "-c", "echo no >&2; exit 3"])).unwrap_err();
-        assert_eq!(failed.to_string(), "`sh -c echo no >&2; exit 3` failed (exit status: 3): no");
+        assert_eq!(
+            failed.to_string(),
+            "`sh -c echo no >&2; exit 3` failed (exit status: 3): no"
+        );
         let absent = output(&mut command(&["/absent"])).unwrap_err();
         assert_eq!(absent.to_string(), "`/absent` cannot be started");
     }

@@ -28,7 +28,13 @@ pub enum Part {
 }
 
 impl Part {
-    pub const ALL: [Self; 5] = [Self::Etcd, Self::ApiServer, Self::ControllerManager, Self::Scheduler, Self::Provisioner];
+    pub const ALL: [Self; 5] = [
+        Self::Etcd,
+        Self::ApiServer,
+        Self::ControllerManager,
+        Self::Scheduler,
+        Self::Provisioner,
+    ];
 
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -53,7 +59,11 @@ pub struct ControlPlane {
 
 impl ControlPlane {
     pub(crate) const fn new(bed: Layout, part: Part, api_only: bool) -> Self {
-        Self { bed, part, api_only }
+        Self {
+            bed,
+            part,
+            api_only,
+        }
     }
 
     pub(crate) fn service(&self) -> Service {
@@ -77,7 +87,8 @@ impl ControlPlane {
 
     /// Waits until it responds; parts without clients are ready when they run.
     pub(crate) fn wait_ready(&self) -> Result<()> {
-        self.service().wait_ready(Duration::from_secs(120), || self.ready())
+        self.service()
+            .wait_ready(Duration::from_secs(120), || self.ready())
     }
 
     fn ready(&self) -> bool {
@@ -87,7 +98,8 @@ impl ControlPlane {
             _ => return true,
         };
         // Starting kubectl costs more than a refused connection.
-        answers(&self.bed, API_PORT) && output(kubectl(&self.bed, &["get", "--raw", url]).env_remove("KUBECONFIG")).is_ok()
+        answers(&self.bed, API_PORT)
+            && output(kubectl(&self.bed, &["get", "--raw", url]).env_remove("KUBECONFIG")).is_ok()
     }
 
     /// Ends it at once, as a crash would.
@@ -109,7 +121,11 @@ impl ControlPlane {
             Part::ApiServer => self.api_server(),
             Part::ControllerManager => self.controller_manager(),
             Part::Scheduler => self.client("kube-scheduler", "scheduler"),
-            Part::Provisioner => vec![self.bin("bed"), String::from("provisioner"), format!("--name={}", self.bed.name())],
+            Part::Provisioner => vec![
+                self.bin("bed"),
+                String::from("provisioner"),
+                format!("--name={}", self.bed.name()),
+            ],
         };
         let mut configuration = Vec::new();
         if self.part == Part::ApiServer {
@@ -120,7 +136,11 @@ impl ControlPlane {
         }
         // Another build of the same program is another program.
         configuration.push(build_of(Path::new(&words[0])));
-        Ok(Program { inside: Inside::Network(self.bed.network()), words, configuration })
+        Ok(Program {
+            inside: Inside::Network(self.bed.network()),
+            words,
+            configuration,
+        })
     }
 
     fn etcd(&self) -> Vec<String> {
@@ -160,19 +180,31 @@ impl ControlPlane {
             format!("--tls-cert-file={}", self.pki("apiserver.crt")),
             format!("--tls-private-key-file={}", self.pki("apiserver.key")),
             format!("--kubelet-certificate-authority={}", self.pki("ca.crt")),
-            format!("--kubelet-client-certificate={}", self.pki("kubelet-client.crt")),
+            format!(
+                "--kubelet-client-certificate={}",
+                self.pki("kubelet-client.crt")
+            ),
             format!("--kubelet-client-key={}", self.pki("kubelet-client.key")),
             String::from("--kubelet-preferred-address-types=InternalIP"),
             String::from("--service-account-issuer=https://kubernetes.default.svc.cluster.local"),
-            format!("--service-account-key-file={}", self.pki("service-accounts.pub")),
-            format!("--service-account-signing-key-file={}", self.pki("service-accounts.key")),
+            format!(
+                "--service-account-key-file={}",
+                self.pki("service-accounts.pub")
+            ),
+            format!(
+                "--service-account-signing-key-file={}",
+                self.pki("service-accounts.key")
+            ),
             // Webhooks are called at the pod's address, by the bed's routes: there is no kube-proxy here.
             String::from("--enable-aggregator-routing=true"),
             String::from("--profiling=false"),
             // Tests do not want to wait five minutes for a dead node's pods.
             String::from("--default-not-ready-toleration-seconds=30"),
             String::from("--default-unreachable-toleration-seconds=30"),
-            format!("--audit-log-path={}", self.bed.log().join("audit.log").display()),
+            format!(
+                "--audit-log-path={}",
+                self.bed.log().join("audit.log").display()
+            ),
             String::from("--audit-log-maxsize=200"),
             String::from("--audit-log-maxbackup=4"),
         ];
@@ -187,7 +219,10 @@ impl ControlPlane {
         words.extend([
             String::from("--use-service-account-credentials"),
             format!("--root-ca-file={}", self.pki("ca.crt")),
-            format!("--service-account-private-key-file={}", self.pki("service-accounts.key")),
+            format!(
+                "--service-account-private-key-file={}",
+                self.pki("service-accounts.key")
+            ),
             format!("--cluster-signing-cert-file={}", self.pki("ca.crt")),
             format!("--cluster-signing-key-file={}", self.pki("ca.key")),
             String::from("--allocate-node-cidrs=false"),
@@ -226,7 +261,11 @@ impl ControlPlane {
 pub(crate) fn kubectl(bed: &Layout, args: &[&str]) -> std::process::Command {
     let enter = format!("--net={}", bed.network().display());
     let mut kubectl = command(&["nsenter", &enter]);
-    kubectl.arg(bed.bin().join("kubectl")).arg("--kubeconfig").arg(crate::pki::kubeconfig(bed)).args(args);
+    kubectl
+        .arg(bed.bin().join("kubectl"))
+        .arg("--kubeconfig")
+        .arg(crate::pki::kubeconfig(bed))
+        .args(args);
     // It starts in less CPU time if it collects no garbage; the limit is for one that watches.
     kubectl.envs([("GOGC", "off"), ("GOMEMLIMIT", "256MiB")]);
     kubectl
@@ -235,14 +274,22 @@ pub(crate) fn kubectl(bed: &Layout, args: &[&str]) -> std::process::Command {
 /// Distinguishes two builds of a program: by real path, size and time.
 pub(crate) fn build_of(program: &Path) -> String {
     use std::os::unix::fs::MetadataExt;
-    fs::metadata(program)
-        .map_or_else(|_| String::new(), |found| format!("{} {} {}", program.display(), found.size(), found.mtime()))
+    fs::metadata(program).map_or_else(
+        |_| String::new(),
+        |found| format!("{} {} {}", program.display(), found.size(), found.mtime()),
+    )
 }
 
 /// Whether a process listens on a port of the bed's network: read from the kernel's table, which the process shows for its own namespace.
 fn answers(bed: &Layout, port: u16) -> bool {
     let enter = format!("--net={}", bed.network().display());
-    let Ok(table) = output(&mut command(&["nsenter", &enter, "cat", "/proc/net/tcp", "/proc/net/tcp6"])) else {
+    let Ok(table) = output(&mut command(&[
+        "nsenter",
+        &enter,
+        "cat",
+        "/proc/net/tcp",
+        "/proc/net/tcp6",
+    ])) else {
         return false;
     };
     let listens = format!(":{port:04X}");
@@ -268,8 +315,15 @@ mod tests {
 
     #[test]
     fn nothing_but_the_api_server_listens_outside_its_own_host() {
-        let all = [words(Part::Etcd, false), words(Part::ControllerManager, false)].concat();
-        for word in all.iter().filter(|word| word.contains("listen") || word.contains("bind")) {
+        let all = [
+            words(Part::Etcd, false),
+            words(Part::ControllerManager, false),
+        ]
+        .concat();
+        for word in all
+            .iter()
+            .filter(|word| word.contains("listen") || word.contains("bind"))
+        {
             assert!(word.contains("127.0.0.1"), "{word}");
         }
         let api = words(Part::ApiServer, false);

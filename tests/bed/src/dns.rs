@@ -17,8 +17,13 @@ pub fn resolve(name: &str) -> Result<()> {
     socket.connect((DNS_ADDRESS, 53))?;
     socket.send(&question(name))?;
     let mut answer = [0; 512];
-    let length = socket.recv(&mut answer).with_context(|| format!("The DNS does not respond at {DNS_ADDRESS}"))?;
-    ensure!(has_address(&answer[..length]), "The DNS knows no address of {name}.");
+    let length = socket
+        .recv(&mut answer)
+        .with_context(|| format!("The DNS does not respond at {DNS_ADDRESS}"))?;
+    ensure!(
+        has_address(&answer[..length]),
+        "The DNS knows no address of {name}."
+    );
     Ok(())
 }
 

@@ -68,8 +68,11 @@ pub fn require_root() -> Result<()> {
 /// # Errors
 /// If apt-get is not there or fails.
 pub fn install(needs: &[Need], progress: &Progress) -> Result<()> {
-    let mut packages: Vec<&str> =
-        needs.iter().filter(|(program, _)| find_program(program).is_none()).map(|(_, package)| *package).collect();
+    let mut packages: Vec<&str> = needs
+        .iter()
+        .filter(|(program, _)| find_program(program).is_none())
+        .map(|(_, package)| *package)
+        .collect();
     packages.sort_unstable();
     packages.dedup();
     install_packages(&packages, progress)
@@ -112,7 +115,12 @@ pub fn install_packages(packages: &[&str], progress: &Progress) -> Result<()> {
 }
 
 fn installed(package: &str) -> bool {
-    let query = ["dpkg-query", "--show", "--showformat=${db:Status-Status}", package];
+    let query = [
+        "dpkg-query",
+        "--show",
+        "--showformat=${db:Status-Status}",
+        package,
+    ];
     output(&mut command(&query)).is_ok_and(|status| status == "installed")
 }
 
@@ -124,7 +132,10 @@ pub fn find_program(name: &str) -> Option<PathBuf> {
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
     let usual = ["/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin", "/bin"];
-    std::env::split_paths(&path).chain(usual.map(PathBuf::from)).map(|folder| folder.join(name)).find(|file| file.is_file())
+    std::env::split_paths(&path)
+        .chain(usual.map(PathBuf::from))
+        .map(|folder| folder.join(name))
+        .find(|file| file.is_file())
 }
 
 /// Packages start their services when they are installed, unless this file says no; the bed runs
@@ -170,11 +181,28 @@ losetup -f >/dev/null 2>&1 || echo 'loop devices (module loop)'
 /// If the kernel lacks a feature; all of them are named.
 fn require_kernel() -> Result<()> {
     if find_program("modprobe").is_some() {
-        let modules = ["overlay", "br_netfilter", "veth", "loop", "ip_tables", "nf_nat", "xt_conntrack", "xt_statistic"];
+        let modules = [
+            "overlay",
+            "br_netfilter",
+            "veth",
+            "loop",
+            "ip_tables",
+            "nf_nat",
+            "xt_conntrack",
+            "xt_statistic",
+        ];
         // What is built in is no module, and what is missing is found by the probe.
         let _ = output(command(&["modprobe", "-a"]).args(modules));
     }
-    let alone = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "sh"];
+    let alone = [
+        "unshare",
+        "--net",
+        "--mount",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        "sh",
+    ];
     let missing = output_of_input(&mut command(&alone), PROBE).map_err(|cause| {
         anyhow!("The bed cannot run here because nobody may make namespaces in this kernel or container; use a virtual machine ({cause}).")
     })?;
@@ -216,16 +244,25 @@ fn require_room(state: &Path) -> Result<()> {
 /// If the kernel does not report it.
 pub(crate) fn memory(field: &str) -> Result<u64> {
     let table = fs::read_to_string("/proc/meminfo")?;
-    let line = table.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    let line = table
+        .lines()
+        .find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     let kib: u64 = line
         .and_then(|line| line.split_whitespace().next())
         .and_then(|number| number.parse().ok())
-        .with_context(|| format!("The size of a node is unknown because /proc/meminfo has no {field}."))?;
+        .with_context(|| {
+            format!("The size of a node is unknown because /proc/meminfo has no {field}.")
+        })?;
     Ok(kib << 10)
 }
 
 fn busy() -> Option<String> {
-    let load: f64 = fs::read_to_string("/proc/loadavg").ok()?.split(' ').next()?.parse().ok()?;
+    let load: f64 = fs::read_to_string("/proc/loadavg")
+        .ok()?
+        .split(' ')
+        .next()?
+        .parse()
+        .ok()?;
     let cores = std::thread::available_parallelism().ok()?.get();
     let cores_f64 = f64::from(u32::try_from(cores).ok()?);
     (load > 4.0 * cores_f64).then(|| {
@@ -262,8 +299,9 @@ pub(crate) fn raise_limits(bed: &Layout) -> Result<()> {
     }
     fs::write(users.join(bed.name()), "")?;
     if watchers < WATCHERS_NEEDED {
-        fs::write(WATCHERS, WATCHERS_NEEDED.to_string())
-            .with_context(|| format!("{WATCHERS} cannot be raised to {WATCHERS_NEEDED}; the kubelets need it."))?;
+        fs::write(WATCHERS, WATCHERS_NEEDED.to_string()).with_context(|| {
+            format!("{WATCHERS} cannot be raised to {WATCHERS_NEEDED}; the kubelets need it.")
+        })?;
     }
     Ok(())
 }

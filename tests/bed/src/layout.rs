@@ -34,12 +34,17 @@ impl Layout {
         // No '-': `bed-n1` is the namespace of a node.
         let plain = name.len() <= 12
             && name.starts_with(|c: char| c.is_ascii_lowercase())
-            && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
+            && name
+                .chars()
+                .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
         ensure!(
             plain,
             "A bed cannot be named {name:?} because its namespaces carry the name; use up to 12 lower-case letters and digits."
         );
-        Ok(Self { name: name.to_owned(), root: Path::new(STATE).join(name) })
+        Ok(Self {
+            name: name.to_owned(),
+            root: Path::new(STATE).join(name),
+        })
     }
 
     #[must_use]
@@ -93,7 +98,10 @@ impl Layout {
             (1..=MAX_NODES).contains(&number),
             "There is no node {number} because a bed has 1 to {MAX_NODES} nodes; choose one of those."
         );
-        Ok(NodeLayout { bed: self.clone(), number: u8::try_from(number)? })
+        Ok(NodeLayout {
+            bed: self.clone(),
+            number: u8::try_from(number)?,
+        })
     }
 }
 

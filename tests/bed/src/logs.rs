@@ -14,18 +14,52 @@ const LIMIT: u64 = 20 << 20;
 
 /// What is asked of the API server: file and arguments.
 const QUESTIONS: [(&str, &[&str]); 3] = [
-    ("objects.txt", &["get", "node,pv,pvc,statefulset,service,pod", "-A", "-o", "wide"]),
-    ("objects.yaml", &["get", "node,pv,pvc,statefulset,configmap,service,pod", "-A", "-o", "yaml"]),
-    ("events.txt", &["get", "events", "-A", "--sort-by=.metadata.creationTimestamp"]),
+    (
+        "objects.txt",
+        &[
+            "get",
+            "node,pv,pvc,statefulset,service,pod",
+            "-A",
+            "-o",
+            "wide",
+        ],
+    ),
+    (
+        "objects.yaml",
+        &[
+            "get",
+            "node,pv,pvc,statefulset,configmap,service,pod",
+            "-A",
+            "-o",
+            "yaml",
+        ],
+    ),
+    (
+        "events.txt",
+        &[
+            "get",
+            "events",
+            "-A",
+            "--sort-by=.metadata.creationTimestamp",
+        ],
+    ),
 ];
 
 pub(crate) fn copy(bed: &Bed, folder: &Path) -> Result<()> {
-    fs::create_dir_all(folder).with_context(|| format!("The logs have no place because {} cannot be made", folder.display()))?;
+    fs::create_dir_all(folder).with_context(|| {
+        format!(
+            "The logs have no place because {} cannot be made",
+            folder.display()
+        )
+    })?;
     copy_tree(&bed.layout().log(), &folder.join("control-plane"))?;
     for node in bed.nodes() {
         let place = folder.join(node.name());
         copy_tree(&node.layout().log(), &place)?;
-        copy_tree(&node.layout().root().join("var/log/pods"), &place.join("pods"))?;
+        copy_tree(
+            &node.layout().root().join("var/log/pods"),
+            &place.join("pods"),
+        )?;
     }
     for (file, args) in QUESTIONS {
         // A dead API server is what may have to be explained.
@@ -39,7 +73,9 @@ pub(crate) fn copy(bed: &Bed, folder: &Path) -> Result<()> {
 fn copy_tree(from: &Path, to: &Path) -> Result<()> {
     // Pods come and go while their logs are copied.
     for entry in fs::read_dir(from).into_iter().flatten().flatten() {
-        let Ok(kind) = entry.file_type() else { continue };
+        let Ok(kind) = entry.file_type() else {
+            continue;
+        };
         let target = to.join(entry.file_name());
         if kind.is_dir() {
             copy_tree(&entry.path(), &target)?;
@@ -59,7 +95,9 @@ fn copy_end(from: &Path, to: &Path) -> Result<()> {
     file.seek(SeekFrom::Start(size.saturating_sub(LIMIT)))?;
     let mut content = Vec::new();
     file.take(LIMIT).read_to_end(&mut content)?;
-    File::create(to)?.write_all(&content).with_context(|| format!("{} cannot be written", to.display()))
+    File::create(to)?
+        .write_all(&content)
+        .with_context(|| format!("{} cannot be written", to.display()))
 }
 
 #[cfg(test)]

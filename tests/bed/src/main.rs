@@ -113,8 +113,17 @@ fn run(args: &Args) -> Result<ExitCode> {
         bed::host::require_root()?;
     }
     match &args.command {
-        Command::Up { nodes, api_only, operator } => {
-            bed.up(&Options { nodes: *nodes, api_only: *api_only, operator: *operator, ..Options::default() })?;
+        Command::Up {
+            nodes,
+            api_only,
+            operator,
+        } => {
+            bed.up(&Options {
+                nodes: *nodes,
+                api_only: *api_only,
+                operator: *operator,
+                ..Options::default()
+            })?;
         }
         Command::Down { purge } => bed.down(*purge)?,
         Command::Status => {

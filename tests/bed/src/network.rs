@@ -41,8 +41,10 @@ pub(crate) fn bed_up(bed: &Layout) -> Result<()> {
     for number in 1..=MAX_NODES {
         lines.push(route_to_pods(&bed.node(number)?));
     }
-    let made = batch(bed.name(), &lines).and_then(|()| set(&bed.network(), &["net.ipv4.ip_forward=1"]));
-    made.inspect_err(|_| delete(bed.name(), &bed.network())).context("The bed's network cannot be made")
+    let made =
+        batch(bed.name(), &lines).and_then(|()| set(&bed.network(), &["net.ipv4.ip_forward=1"]));
+    made.inspect_err(|_| delete(bed.name(), &bed.network()))
+        .context("The bed's network cannot be made")
 }
 
 /// Makes a node's namespace and its cable to the bridge.
@@ -55,7 +57,10 @@ pub(crate) fn node_up(node: &NodeLayout) -> Result<()> {
     let cable = node.cable();
     batch(
         bed,
-        &[format!("link add {cable} type veth peer name eth0 netns {inside}"), format!("link set {cable} master br0 up")],
+        &[
+            format!("link add {cable} type veth peer name eth0 netns {inside}"),
+            format!("link set {cable} master br0 up"),
+        ],
     )?;
     let mut lines = vec![
         String::from("link set lo up"),
@@ -68,7 +73,11 @@ pub(crate) fn node_up(node: &NodeLayout) -> Result<()> {
         lines.push(route_to_pods(&node.bed.node(number)?));
     }
     batch(&inside, &lines)?;
-    let settings = ["net.ipv4.ip_forward=1", "net.ipv4.conf.all.rp_filter=0", "net.bridge.bridge-nf-call-iptables=1"];
+    let settings = [
+        "net.ipv4.ip_forward=1",
+        "net.ipv4.conf.all.rp_filter=0",
+        "net.bridge.bridge-nf-call-iptables=1",
+    ];
     set(&node.network(), &settings)
 }
 
@@ -139,7 +148,8 @@ pub(crate) fn inhabitants(network: &Path) -> Vec<Process> {
     let own = own_line();
     let lives_there = |pid: &u32| {
         let net = fs::metadata(format!("/proc/{pid}/ns/net"));
-        !own.contains(pid) && net.is_ok_and(|net| (net.dev(), net.ino()) == (home.dev(), home.ino()))
+        !own.contains(pid)
+            && net.is_ok_and(|net| (net.dev(), net.ino()) == (home.dev(), home.ino()))
     };
     let pids = all_pids().into_iter().filter(lives_there);
     pids.filter_map(Process::of).collect()

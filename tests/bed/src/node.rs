@@ -13,7 +13,9 @@ use anyhow::{Context, Result, bail};
 use crate::command::{command, output};
 use crate::control_plane::build_of;
 use crate::layout::NodeLayout;
-use crate::process::{Process, children, read_record, remove_file, spawn_detached, wait_until, write_record};
+use crate::process::{
+    Process, children, read_record, remove_file, spawn_detached, wait_until, write_record,
+};
 use crate::service::{Inside, Program, Service, enter_words};
 use crate::{cgroup, host, network, pki};
 
@@ -101,7 +103,8 @@ impl Node {
         }
         if self.init().is_none() {
             self.power_off()?;
-            self.boot(images).with_context(|| format!("Node {} cannot be started", self.name()))?;
+            self.boot(images)
+                .with_context(|| format!("Node {} cannot be started", self.name()))?;
         } else {
             network::set_cable(&self.layout, true)?;
         }
@@ -180,7 +183,11 @@ impl Node {
             }
             // The socket exists a moment before its server responds ("server is not initialized yet"), and a kubelet that connects in
             // between exits.
-            NodeService::Kubelet => running.start_until_ready(&program, 5, Duration::from_secs(60), || kubelet_listens(&init)),
+            NodeService::Kubelet => {
+                running.start_until_ready(&program, 5, Duration::from_secs(60), || {
+                    kubelet_listens(&init)
+                })
+            }
             NodeService::Proxy => running.start(&program),
         }
     }
@@ -215,14 +222,21 @@ impl Node {
         for file in files {
             configuration.push(fs::read_to_string(folder.join(file))?);
         }
-        Ok(Program { inside: Inside::Node(init.clone()), words, configuration })
+        Ok(Program {
+            inside: Inside::Node(init.clone()),
+            words,
+            configuration,
+        })
     }
 
     fn kubelet_flags(&self) -> Vec<String> {
         let (name, number, folder) = (self.name(), self.layout.number(), config::FOLDER);
         vec![
             format!("--config={folder}/kubelet.yaml"),
-            format!("--kubeconfig={folder}/{}.conf", pki::node_file(&self.layout)),
+            format!(
+                "--kubeconfig={folder}/{}.conf",
+                pki::node_file(&self.layout)
+            ),
             format!("--hostname-override={name}"),
             format!("--node-ip={}", self.layout.address()),
             String::from("--cert-dir=/var/lib/kubelet/pki"),
@@ -266,12 +280,24 @@ impl Node {
     fn init_ended(&self) -> String {
         let log = fs::read_to_string(self.init_log()).unwrap_or_default();
         let last = log.lines().rev().find(|line| !line.trim().is_empty());
-        format!("Its PID 1 ended or hangs; it said: {}", last.unwrap_or("nothing"))
+        format!(
+            "Its PID 1 ended or hangs; it said: {}",
+            last.unwrap_or("nothing")
+        )
     }
 
     fn spawn_init(&self, root: &Path) -> Result<Process> {
         let enter = format!("--net={}", self.layout.network().display());
-        let apart = ["unshare", "--pid", "--mount", "--uts", "--ipc", "--fork", "--propagation", "unchanged"];
+        let apart = [
+            "unshare",
+            "--pid",
+            "--mount",
+            "--uts",
+            "--ipc",
+            "--fork",
+            "--propagation",
+            "unchanged",
+        ];
         let mut command = command(&[&["nsenter", &enter], &apart[..]].concat());
         let bed = self.layout.bed.bin().join("bed");
         command.arg(bed).arg("node-init").arg(self.name()).arg(root);
@@ -337,12 +363,20 @@ impl Node {
             remove_file(&target)?;
             fs::copy(database, target)?;
         }
-        fs::write(self.images_record(), template.as_os_str().as_encoded_bytes())?;
+        fs::write(
+            self.images_record(),
+            template.as_os_str().as_encoded_bytes(),
+        )?;
         Ok(())
     }
 
     fn powered(&self) -> Result<Process> {
-        self.init().with_context(|| format!("Node {} cannot do this because it has no power; give it power first.", self.name()))
+        self.init().with_context(|| {
+            format!(
+                "Node {} cannot do this because it has no power; give it power first.",
+                self.name()
+            )
+        })
     }
 
     fn init_record(&self) -> PathBuf {
@@ -360,7 +394,8 @@ impl Node {
 
 fn clear(folder: &Path) -> Result<()> {
     if folder.exists() {
-        fs::remove_dir_all(folder).with_context(|| format!("{} cannot be removed", folder.display()))?;
+        fs::remove_dir_all(folder)
+            .with_context(|| format!("{} cannot be removed", folder.display()))?;
     }
     Ok(())
 }
@@ -379,7 +414,8 @@ fn kubelet_listens(init: &Process) -> bool {
 /// Makes `to` the same file as `from`: a hard link, so that it costs nothing, or a copy.
 pub(crate) fn place_program(from: &Path, to: &Path) -> Result<()> {
     use std::os::unix::fs::MetadataExt;
-    let wanted = fs::metadata(from).with_context(|| format!("The program {} is not there", from.display()))?;
+    let wanted = fs::metadata(from)
+        .with_context(|| format!("The program {} is not there", from.display()))?;
     if let Ok(there) = fs::metadata(to) {
         let same = there.ino() == wanted.ino() && there.dev() == wanted.dev();
         let copied = there.size() == wanted.size() && there.modified()? == wanted.modified()?;
@@ -391,7 +427,10 @@ pub(crate) fn place_program(from: &Path, to: &Path) -> Result<()> {
     remove_file(to)?;
     if fs::hard_link(fs::canonicalize(from)?, to).is_err() {
         fs::copy(from, to).with_context(|| format!("{} cannot be written", to.display()))?;
-        fs::File::options().write(true).open(to)?.set_modified(wanted.modified()?)?;
+        fs::File::options()
+            .write(true)
+            .open(to)?
+            .set_modified(wanted.modified()?)?;
     }
     Ok(())
 }

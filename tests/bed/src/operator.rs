@@ -19,7 +19,10 @@ const MANIFEST: &str = include_str!("operator.yaml");
 /// webhooks are its own.
 const NAMES: [(&str, &str); 4] = [
     ("name: manager-role", "name: mariadb-operator"),
-    ("name: validating-webhook-configuration", "name: mariadb-operator-webhook\n  annotations: {k8s.mariadb.com/webhook: \"\"}"),
+    (
+        "name: validating-webhook-configuration",
+        "name: mariadb-operator-webhook\n  annotations: {k8s.mariadb.com/webhook: \"\"}",
+    ),
     ("name: webhook-service", "name: mariadb-operator-webhook"),
     ("namespace: system", "namespace: mariadb-operator"),
 ];
@@ -39,13 +42,22 @@ pub fn install(bed: &Bed, progress: &Progress) -> Result<()> {
     let cache = Cache::open()?;
     let built = components::operator(&cache, progress)?;
     let image = images::operator(&cache, progress)?;
-    ensure!(!bed.nodes().is_empty(), "mariadb-operator needs nodes to run on; bring the bed up without --api-only.");
-    progress.during(format!("starting mariadb-operator {}", components::OPERATOR), Some(USUAL), |step| {
-        // Where the image is there already this takes a moment, and a node may be new.
-        bed.nodes().iter().try_for_each(|node| import(node, &image))?;
-        apply(bed, &built, step)?;
-        wait(bed, step)
-    })
+    ensure!(
+        !bed.nodes().is_empty(),
+        "mariadb-operator needs nodes to run on; bring the bed up without --api-only."
+    );
+    progress.during(
+        format!("starting mariadb-operator {}", components::OPERATOR),
+        Some(USUAL),
+        |step| {
+            // Where the image is there already this takes a moment, and a node may be new.
+            bed.nodes()
+                .iter()
+                .try_for_each(|node| import(node, &image))?;
+            apply(bed, &built, step)?;
+            wait(bed, step)
+        },
+    )
 }
 
 /// Whether it has been brought up in this bed before.
@@ -60,48 +72,91 @@ fn record(bed: &Bed) -> PathBuf {
 
 /// Gives the image to the node's containerd.
 fn import(node: &Node, image: &Path) -> Result<()> {
-    let init =
-        node.pid().with_context(|| format!("Node {} cannot get the operator's image because it has no power.", node.name()))?;
+    let init = node.pid().with_context(|| {
+        format!(
+            "Node {} cannot get the operator's image because it has no power.",
+            node.name()
+        )
+    })?;
     let socket = format!("/proc/{init}/root/run/containerd/containerd.sock");
-    let mut import =
-        command(&["ctr", "--address", &socket, "--namespace", "k8s.io", "images", "import", "--snapshotter", "overlayfs"]);
-    output(import.arg(image)).with_context(|| format!("Node {} cannot take the operator's image", node.name())).map(drop)
+    let mut import = command(&[
+        "ctr",
+        "--address",
+        &socket,
+        "--namespace",
+        "k8s.io",
+        "images",
+        "import",
+        "--snapshotter",
+        "overlayfs",
+    ]);
+    output(import.arg(image))
+        .with_context(|| format!("Node {} cannot take the operator's image", node.name()))
+        .map(drop)
 }
 
 fn apply(bed: &Bed, built: &Path, step: &Step) -> Result<()> {
-    let read = |file: &str| fs::read_to_string(built.join(file)).with_context(|| format!("The operator's {file} cannot be read"));
-    let own = NAMES
-        .iter()
-        .fold(format!("{MANIFEST}---\n{}---\n{}", read("role.yaml")?, read("manifests.yaml")?), |text, (from, to)| {
-            text.replace(from, to)
-        });
+    let read = |file: &str| {
+        fs::read_to_string(built.join(file))
+            .with_context(|| format!("The operator's {file} cannot be read"))
+    };
+    let own = NAMES.iter().fold(
+        format!(
+            "{MANIFEST}---\n{}---\n{}",
+            read("role.yaml")?,
+            read("manifests.yaml")?
+        ),
+        |text, (from, to)| text.replace(from, to),
+    );
     let kinds = read("crds.yaml")?;
     let (record, wanted) = (record(bed), digest([kinds.as_str(), own.as_str()]));
     if fs::read_to_string(&record).is_ok_and(|applied| applied == wanted) {
         return Ok(());
     }
     // The kinds are too large for the annotation of a client-side apply.
-    let apply = ["apply", "--server-side", "--force-conflicts", "--filename=-"];
+    let apply = [
+        "apply",
+        "--server-side",
+        "--force-conflicts",
+        "--filename=-",
+    ];
     step.note("kinds");
-    output_of_input(&mut bed.kubectl(&apply), &kinds).context("The operator's kinds cannot be made")?;
+    output_of_input(&mut bed.kubectl(&apply), &kinds)
+        .context("The operator's kinds cannot be made")?;
     step.note("objects");
-    output_of_input(&mut bed.kubectl(&apply), &own).context("The operator's objects cannot be made")?;
+    output_of_input(&mut bed.kubectl(&apply), &own)
+        .context("The operator's objects cannot be made")?;
     Ok(fs::write(record, wanted)?)
 }
 
 fn wait(bed: &Bed, step: &Step) -> Result<()> {
-    for part in ["mariadb-operator-cert-controller", "mariadb-operator-webhook", "mariadb-operator"] {
+    for part in [
+        "mariadb-operator-cert-controller",
+        "mariadb-operator-webhook",
+        "mariadb-operator",
+    ] {
         step.note(part);
-        let rollout = ["--namespace=mariadb-operator", "rollout", "status", "--timeout=120s", &format!("deployment/{part}")];
-        output(&mut bed.kubectl(&rollout)).with_context(|| format!("The part {part} of the operator does not become ready"))?;
+        let rollout = [
+            "--namespace=mariadb-operator",
+            "rollout",
+            "status",
+            "--timeout=120s",
+            &format!("deployment/{part}"),
+        ];
+        output(&mut bed.kubectl(&rollout))
+            .with_context(|| format!("The part {part} of the operator does not become ready"))?;
     }
     let mut said = String::new();
     let judges = wait_until(Duration::from_secs(60), || {
         let create = ["create", "--dry-run=server", "--filename=-"];
-        said = output_of_input(&mut bed.kubectl(&create), REFUSED).map_or_else(|why| format!("{why:#}"), |_| String::new());
+        said = output_of_input(&mut bed.kubectl(&create), REFUSED)
+            .map_or_else(|why| format!("{why:#}"), |_| String::new());
         said.contains("denied the request")
     });
-    ensure!(judges, "The operator's webhook does not judge what the API server sends it; the last response: {said}");
+    ensure!(
+        judges,
+        "The operator's webhook does not judge what the API server sends it; the last response: {said}"
+    );
     Ok(())
 }
 
@@ -111,9 +166,15 @@ mod tests {
 
     #[test]
     fn every_image_is_of_the_version_that_is_built() {
-        let images: Vec<_> = MANIFEST.lines().filter(|line| line.contains("bed.local/mariadb-operator:")).collect();
+        let images: Vec<_> = MANIFEST
+            .lines()
+            .filter(|line| line.contains("bed.local/mariadb-operator:"))
+            .collect();
         assert_eq!(images.len(), 4);
         let ours = format!("bed.local/mariadb-operator:{}", components::OPERATOR);
-        assert!(images.iter().all(|line| line.ends_with(&ours)), "{images:?}");
+        assert!(
+            images.iter().all(|line| line.ends_with(&ours)),
+            "{images:?}"
+        );
     }
 }

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, SanType,
+    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
 };
 
 use crate::layout::{API_ADDRESS, API_PORT, API_SERVICE, Layout, NodeLayout};
@@ -24,14 +24,23 @@ struct Subject {
 
 impl Subject {
     fn client(name: &str, group: Option<&'static str>) -> Self {
-        Self { name: name.to_owned(), group, dns: Vec::new(), addresses: Vec::new() }
+        Self {
+            name: name.to_owned(),
+            group,
+            dns: Vec::new(),
+            addresses: Vec::new(),
+        }
     }
 }
 
 /// Clients of the API server: file name, user, group. Kubernetes' own roles are bound to these names.
 const CLIENTS: [(&str, &str, Option<&str>); 5] = [
     ("admin", "admin", Some("system:masters")),
-    ("kubelet-client", "kube-apiserver-kubelet-client", Some("system:masters")),
+    (
+        "kubelet-client",
+        "kube-apiserver-kubelet-client",
+        Some("system:masters"),
+    ),
     ("controller-manager", "system:kube-controller-manager", None),
     ("scheduler", "system:kube-scheduler", None),
     ("proxy", "system:kube-proxy", None),
@@ -48,11 +57,20 @@ pub(crate) fn make(bed: &Layout) -> Result<()> {
     for (file, user, group) in CLIENTS {
         issue(&pki, file, &Subject::client(user, group), &authority)?;
     }
-    let of_service =
-        ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local", "localhost"];
+    let of_service = [
+        "kubernetes",
+        "kubernetes.default",
+        "kubernetes.default.svc",
+        "kubernetes.default.svc.cluster.local",
+        "localhost",
+    ];
     let api_server = Subject {
         dns: of_service.map(String::from).to_vec(),
-        addresses: vec![IpAddr::from([127, 0, 0, 1]), API_SERVICE.into(), API_ADDRESS.into()],
+        addresses: vec![
+            IpAddr::from([127, 0, 0, 1]),
+            API_SERVICE.into(),
+            API_ADDRESS.into(),
+        ],
         ..Subject::client("kube-apiserver", None)
     };
     issue(&pki, "apiserver", &api_server, &authority)?;
@@ -62,7 +80,8 @@ pub(crate) fn make(bed: &Layout) -> Result<()> {
         write(&pki.join("service-accounts.pub"), &key.public_key_pem())?;
     }
     let admin = pki.join("admin.conf");
-    fs::copy(&admin, kubeconfig(bed)).with_context(|| format!("{} cannot be copied", admin.display()))?;
+    fs::copy(&admin, kubeconfig(bed))
+        .with_context(|| format!("{} cannot be copied", admin.display()))?;
     Ok(())
 }
 
@@ -76,7 +95,10 @@ pub(crate) fn make_node(node: &NodeLayout) -> Result<()> {
     let subject = Subject {
         dns: vec![node.name()],
         addresses: vec![node.address().into()],
-        ..Subject::client(&format!("system:node:{}", node.name()), Some("system:nodes"))
+        ..Subject::client(
+            &format!("system:node:{}", node.name()),
+            Some("system:nodes"),
+        )
     };
     issue(&pki, &node_file(node), &subject, &authority(&pki)?)
 }
@@ -101,7 +123,10 @@ fn authority(pki: &Path) -> Result<Issuer<'static, KeyPair>> {
     let mut params = CertificateParams::default();
     params.distinguished_name = named("bed-ca", None);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
+    params.key_usages = vec![
+        KeyUsagePurpose::KeyCertSign,
+        KeyUsagePurpose::DigitalSignature,
+    ];
     let made = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
     write(&key_file, &made.key().serialize_pem())?;
     write(&certificate_file, &made.pem())?;
@@ -117,14 +142,24 @@ fn issue(pki: &Path, file: &str, subject: &Subject, authority: &Issuer<'_, KeyPa
     let mut params = CertificateParams::new(subject.dns.clone())?;
     params.distinguished_name = named(&subject.name, subject.group);
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    params.extended_key_usages = vec![
+        ExtendedKeyUsagePurpose::ServerAuth,
+        ExtendedKeyUsagePurpose::ClientAuth,
+    ];
     let addresses = subject.addresses.iter().copied().map(SanType::IpAddress);
     params.subject_alt_names.extend(addresses);
     let key = KeyPair::generate()?;
     let certificate = params.signed_by(&key, authority)?;
     write(&place("key"), &key.serialize_pem())?;
     write(&place("crt"), &certificate.pem())?;
-    write(&place("conf"), &client_configuration(&pki.join("ca.crt"), &certificate.pem(), &key.serialize_pem())?)
+    write(
+        &place("conf"),
+        &client_configuration(
+            &pki.join("ca.crt"),
+            &certificate.pem(),
+            &key.serialize_pem(),
+        )?,
+    )
 }
 
 fn client_configuration(authority: &Path, certificate: &str, key: &str) -> Result<String> {
@@ -157,8 +192,14 @@ fn named(name: &str, group: Option<&str>) -> DistinguishedName {
 }
 
 fn write(path: &Path, content: &str) -> Result<()> {
-    let open = fs::File::options().create(true).write(true).truncate(true).mode(0o600).open(path);
-    open.and_then(|mut file| file.write_all(content.as_bytes())).with_context(|| format!("{} cannot be written", path.display()))
+    let open = fs::File::options()
+        .create(true)
+        .write(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(path);
+    open.and_then(|mut file| file.write_all(content.as_bytes()))
+        .with_context(|| format!("{} cannot be written", path.display()))
 }
 
 /// RFC 4648 with padding.
@@ -166,7 +207,10 @@ fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
     for chunk in bytes.chunks(3) {
-        let word = chunk.iter().fold(0_u32, |word, byte| word << 8 | u32::from(*byte)) << (8 * (3 - chunk.len()));
+        let word = chunk
+            .iter()
+            .fold(0_u32, |word, byte| word << 8 | u32::from(*byte))
+            << (8 * (3 - chunk.len()));
         for place in 0..4 {
             if place <= chunk.len() {
                 text.push(char::from(DIGITS[(word >> (18 - 6 * place) & 63) as usize]));
@@ -184,7 +228,13 @@ mod tests {
 
     #[test]
     fn base64_is_that_of_the_rfc() {
-        for (plain, coded) in [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foobar", "Zm9vYmFy")] {
+        for (plain, coded) in [
+            ("", ""),
+            ("f", "Zg=="),
+            ("fo", "Zm8="),
+            ("foo", "Zm9v"),
+            ("foobar", "Zm9vYmFy"),
+        ] {
             assert_eq!(base64(plain.as_bytes()), coded);
         }
     }
@@ -200,6 +250,9 @@ mod tests {
         assert_eq!(first, fs::read(pki.join("admin.crt")).unwrap());
         let configuration = fs::read(pki.join("admin.conf")).unwrap();
         let configuration: serde_json::Value = serde_json::from_slice(&configuration).unwrap();
-        assert_eq!(configuration["clusters"][0]["cluster"]["server"], "https://10.77.0.1:6443");
+        assert_eq!(
+            configuration["clusters"][0]["cluster"]["server"],
+            "https://10.77.0.1:6443"
+        );
     }
 }

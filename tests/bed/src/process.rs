@@ -35,7 +35,9 @@ impl Process {
 
     /// Whether nothing of it runs any more: a killed process is called a zombie while others of its threads still end.
     fn gone(&self) -> bool {
-        let Some((state, _, started)) = stat(self.pid) else { return true };
+        let Some((state, _, started)) = stat(self.pid) else {
+            return true;
+        };
         let other = started != self.started || boot_id() != self.boot;
         other || (matches!(state, 'Z' | 'X') && threads(self.pid) <= 1)
     }
@@ -57,7 +59,9 @@ impl Process {
         }
         match pidfd_send_signal(&pinned, signal) {
             Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
-            Err(cause) => Err(cause).with_context(|| format!("Process {} cannot be signalled", self.pid)),
+            Err(cause) => {
+                Err(cause).with_context(|| format!("Process {} cannot be signalled", self.pid))
+            }
         }
     }
 
@@ -70,7 +74,10 @@ impl Process {
         if wait_until(Duration::from_secs(10), || self.gone()) {
             return Ok(());
         }
-        bail!("Process {} was killed but does not end; look at /proc/{0}/stack.", self.pid)
+        bail!(
+            "Process {} was killed but does not end; look at /proc/{0}/stack.",
+            self.pid
+        )
     }
 
     /// Resident memory in KiB.
@@ -87,7 +94,11 @@ fn stat(pid: u32) -> Option<(char, u32, u64)> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The second field is the name in parentheses, which may itself hold anything.
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    Some((fields.first()?.chars().next()?, fields.get(1)?.parse().ok()?, fields.get(19)?.parse().ok()?))
+    Some((
+        fields.first()?.chars().next()?,
+        fields.get(1)?.parse().ok()?,
+        fields.get(19)?.parse().ok()?,
+    ))
 }
 
 /// Threads that a process has, itself included.
@@ -98,7 +109,9 @@ fn threads(pid: u32) -> usize {
 /// Every process id of the machine.
 pub(crate) fn all_pids() -> Vec<u32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+    entries
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .collect()
 }
 
 /// The processes whose parent is `pid`.
@@ -122,7 +135,9 @@ pub(crate) fn own_line() -> Vec<u32> {
 
 /// What the kernel calls this boot; two beds of the same boot agree on it.
 pub(crate) fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").map(|id| id.trim().to_owned()).unwrap_or_default()
+    fs::read_to_string("/proc/sys/kernel/random/boot_id")
+        .map(|id| id.trim().to_owned())
+        .unwrap_or_default()
 }
 
 /// Starts `command` in a session of its own, its output appended to `log`, and lets go of it.
@@ -181,7 +196,9 @@ pub(crate) fn write_record<T: Serialize>(path: &Path, record: &T) -> Result<()> 
 /// Removes a file that may not be there.
 pub(crate) fn remove_file(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
-        Err(e) if e.kind() != io::ErrorKind::NotFound => Err(e).with_context(|| format!("{} cannot be removed", path.display())),
+        Err(e) if e.kind() != io::ErrorKind::NotFound => {
+            Err(e).with_context(|| format!("{} cannot be removed", path.display()))
+        }
         _ => Ok(()),
     }
 }
@@ -194,9 +211,15 @@ mod tests {
     fn a_process_is_known_by_more_than_its_id() {
         let me = Process::of(std::process::id()).unwrap();
         assert!(me.alive());
-        let earlier = Process { started: me.started - 1, ..me.clone() };
+        let earlier = Process {
+            started: me.started - 1,
+            ..me.clone()
+        };
         assert!(!earlier.alive());
-        let other_boot = Process { boot: String::from("other"), ..me };
+        let other_boot = Process {
+            boot: String::from("other"),
+            ..me
+        };
         assert!(!other_boot.alive());
         other_boot.kill().unwrap();
     }
@@ -208,7 +231,9 @@ mod tests {
         let mut command = Command::new("sh");
         command.args(["-c", "echo begun; exec sleep 60"]);
         let process = Process::of(spawn_detached(&command, &log).unwrap()).unwrap();
-        assert!(wait_until(Duration::from_secs(5), || { fs::read(&log).unwrap() == b"begun\n" }));
+        assert!(wait_until(Duration::from_secs(5), || {
+            fs::read(&log).unwrap() == b"begun\n"
+        }));
         let record = folder.path().join("record");
         write_record(&record, &process).unwrap();
         let read: Process = read_record(&record).unwrap();

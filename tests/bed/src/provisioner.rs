@@ -127,9 +127,19 @@ fn watch<T: DeserializeOwned>(bed: &Bed, resource: &str, serve: fn(&Bed, &T) -> 
     }
 }
 
-fn watch_once<T: DeserializeOwned>(bed: &Bed, resource: &str, serve: fn(&Bed, &T) -> Result<()>) -> Result<()> {
+fn watch_once<T: DeserializeOwned>(
+    bed: &Bed,
+    resource: &str,
+    serve: fn(&Bed, &T) -> Result<()>,
+) -> Result<()> {
     let mut child = bed
-        .kubectl(&["get", resource, "--all-namespaces", "--watch", "--output-watch-events"])
+        .kubectl(&[
+            "get",
+            resource,
+            "--all-namespaces",
+            "--watch",
+            "--output-watch-events",
+        ])
         .args(["--output=json", "--request-timeout=60s"])
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
@@ -151,7 +161,14 @@ fn watch_once<T: DeserializeOwned>(bed: &Bed, resource: &str, serve: fn(&Bed, &T
 }
 
 fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
-    let Metadata { name, namespace, uid, resource_version, deletion_timestamp, annotations } = &claim.metadata;
+    let Metadata {
+        name,
+        namespace,
+        uid,
+        resource_version,
+        deletion_timestamp,
+        annotations,
+    } = &claim.metadata;
     let ours = annotations.get("volume.kubernetes.io/storage-provisioner");
     let node = annotations.get("volume.kubernetes.io/selected-node");
     let (Some(node), true) = (node, ours.is_some_and(|by| by == NAME)) else {
@@ -171,7 +188,8 @@ fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
     let size = size.context("The claim asks for no size.")?;
     let volume = format!("pvc-{uid}");
     let is_new = !folder(bed, node, &volume)?.exists();
-    make(bed, node, &volume, kind, size).with_context(|| format!("The volume of {namespace}/{name} cannot be made on {node}"))?;
+    make(bed, node, &volume, kind, size)
+        .with_context(|| format!("The volume of {namespace}/{name} cannot be made on {node}"))?;
     if let Some(snapshot) = claim.spec.data_source["name"].as_str().filter(|_| is_new) {
         snapshots::restore(bed, namespace, snapshot, node, &volume)?;
     }
@@ -198,7 +216,10 @@ fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
             ]}]}},
         },
     });
-    match output_of_input(&mut bed.kubectl(&["create", "--filename=-"]), &object.to_string()) {
+    match output_of_input(
+        &mut bed.kubectl(&["create", "--filename=-"]),
+        &object.to_string(),
+    ) {
         Err(cause) if !cause.to_string().contains("AlreadyExists") => Err(cause),
         _ => {
             eprintln!("{namespace}/{name}: {size} of {kind} on {node}");
@@ -210,14 +231,27 @@ fn claimed(bed: &Bed, claim: &Claim) -> Result<()> {
 /// Does what a resizer does for a claim that asks for more than it has: the file system first, which grows while it is mounted, then
 /// the capacity of the volume and of the claim. Kubernetes takes a larger request only where the class allows it.
 fn grown(bed: &Bed, claim: &Claim, node: &str) -> Result<()> {
-    let (size, has) = (claim.spec.resources.requests.get("storage"), claim.status.capacity.get("storage"));
-    let (Some(size), Some(has)) = (size, has) else { return Ok(()) };
+    let (size, has) = (
+        claim.spec.resources.requests.get("storage"),
+        claim.status.capacity.get("storage"),
+    );
+    let (Some(size), Some(has)) = (size, has) else {
+        return Ok(());
+    };
     if bytes(size)? <= bytes(has)? {
         return Ok(());
     }
-    let (volume, Metadata { name, namespace, .. }) = (&claim.spec.volume_name, &claim.metadata);
+    let (
+        volume,
+        Metadata {
+            name, namespace, ..
+        },
+    ) = (&claim.spec.volume_name, &claim.metadata);
     let image = folder(bed, node, volume)?.with_extension("img");
-    fs::OpenOptions::new().write(true).open(&image)?.set_len(bytes(size)?)?;
+    fs::OpenOptions::new()
+        .write(true)
+        .open(&image)?
+        .set_len(bytes(size)?)?;
     let place = format!("/var/lib/{VOLUMES}/{volume}");
     let script = format!(
         "device=$(awk -v place={place} '$2 == place {{ print $1 }}' /proc/mounts); losetup -c $device && xfs_growfs {place}"
@@ -225,10 +259,27 @@ fn grown(bed: &Bed, claim: &Claim, node: &str) -> Result<()> {
     output(&mut bed.node_named(node)?.run(&["sh", "-c", &script])?)
         .with_context(|| format!("The volume of {namespace}/{name} does not grow on {node}"))?;
     let of_volume = serde_json::json!({"spec": {"capacity": {"storage": size}}}).to_string();
-    output(&mut bed.kubectl(&["patch", "persistentvolume", volume, "--type=merge", "--patch", &of_volume]))?;
+    output(&mut bed.kubectl(&[
+        "patch",
+        "persistentvolume",
+        volume,
+        "--type=merge",
+        "--patch",
+        &of_volume,
+    ]))?;
     let of_claim = serde_json::json!({"status": {"capacity": {"storage": size}}}).to_string();
-    let claims = ["patch", "persistentvolumeclaim", name, "--namespace", namespace, "--subresource=status"];
-    output(bed.kubectl(&claims).args(["--type=merge", "--patch", &of_claim]))?;
+    let claims = [
+        "patch",
+        "persistentvolumeclaim",
+        name,
+        "--namespace",
+        namespace,
+        "--subresource=status",
+    ];
+    output(
+        bed.kubectl(&claims)
+            .args(["--type=merge", "--patch", &of_claim]),
+    )?;
     eprintln!("{namespace}/{name}: grown from {has} to {size}");
     Ok(())
 }
@@ -239,11 +290,16 @@ fn released(bed: &Bed, volume: &Volume) -> Result<()> {
     let done_with = volume.status.phase == "Released"
         && volume.spec.persistent_volume_reclaim_policy == "Delete"
         && volume.metadata.deletion_timestamp.is_none();
-    let (Some(node), true, true) = (annotations.get(NODE), done_with, ours.is_some_and(|by| by == NAME)) else {
+    let (Some(node), true, true) = (
+        annotations.get(NODE),
+        done_with,
+        ours.is_some_and(|by| by == NAME),
+    ) else {
         return Ok(());
     };
     let name = &volume.metadata.name;
-    remove(bed, node, name).with_context(|| format!("The volume {name} cannot be removed from {node}"))?;
+    remove(bed, node, name)
+        .with_context(|| format!("The volume {name} cannot be removed from {node}"))?;
     output(&mut bed.kubectl(&["delete", "persistentvolume", name, "--wait=false"]))?;
     eprintln!("{name}: removed from {node}");
     Ok(())
@@ -269,7 +325,14 @@ fn make(bed: &Bed, node: &str, volume: &str, kind: &str, size: &str) -> Result<(
                 // A mounted ext4 grows only for CAP_SYS_RESOURCE, which containers of continuous integration often lack.
                 let format: &[&str] = match kind {
                     "xfs" => &["mkfs.xfs", "-q"],
-                    _ => &["mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=1,nodiscard"],
+                    _ => &[
+                        "mkfs.ext4",
+                        "-q",
+                        "-m",
+                        "0",
+                        "-E",
+                        "lazy_itable_init=1,nodiscard",
+                    ],
                 };
                 output(command(format).arg(&new))?;
                 fs::rename(&new, &image)?;
@@ -310,11 +373,15 @@ fn bytes(quantity: &str) -> Result<u64> {
         "Ki" => 1 << 10,
         "Mi" => 1 << 20,
         "Gi" => 1 << 30,
-        other => bail!("The size {quantity} has the unknown unit {other:?}; use Ki, Mi, Gi, k, M or G."),
+        other => {
+            bail!("The size {quantity} has the unknown unit {other:?}; use Ki, Mi, Gi, k, M or G.")
+        }
     };
     let (whole, part) = digits.split_once('.').unwrap_or((digits, ""));
     let scale = 10_u64.pow(u32::try_from(part.len())?);
-    let number: u64 = format!("{whole}{part}").parse().with_context(|| format!("{quantity:?} is no size."))?;
+    let number: u64 = format!("{whole}{part}")
+        .parse()
+        .with_context(|| format!("{quantity:?} is no size."))?;
     Ok(number * factor / scale)
 }
 
@@ -324,7 +391,12 @@ mod tests {
 
     #[test]
     fn quantities_are_read() {
-        for (quantity, wanted) in [("768Mi", 768 << 20), ("1.5G", 1_500_000_000), ("1000", 1000), ("64Ki", 65536)] {
+        for (quantity, wanted) in [
+            ("768Mi", 768 << 20),
+            ("1.5G", 1_500_000_000),
+            ("1000", 1000),
+            ("64Ki", 65536),
+        ] {
             assert_eq!(bytes(quantity).unwrap(), wanted, "{quantity}");
         }
         for bad in ["", "Mi", "1X", "-1", "1Ei"] {

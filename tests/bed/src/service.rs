@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::cache::digest;
 use crate::command::command;
-use crate::process::{Process, children, read_record, remove_file, spawn_detached, wait_until, write_record};
+use crate::process::{
+    Process, children, read_record, remove_file, spawn_detached, wait_until, write_record,
+};
 
 /// In bytes.
 const LARGE_LOG: u64 = 32 << 20;
@@ -50,7 +52,11 @@ struct Record {
 
 impl Service {
     pub(crate) fn new(name: &str, run: &Path, log: &Path) -> Self {
-        Self { name: name.to_owned(), record: run.join(format!("{name}.json")), log: log.join(format!("{name}.log")) }
+        Self {
+            name: name.to_owned(),
+            record: run.join(format!("{name}.json")),
+            log: log.join(format!("{name}.log")),
+        }
     }
 
     /// The process, if it runs.
@@ -91,7 +97,10 @@ impl Service {
     }
 
     fn spawn_in_network(&self, network: &Path, words: &[String]) -> Result<Process> {
-        let mut all = vec![String::from("nsenter"), format!("--net={}", network.display())];
+        let mut all = vec![
+            String::from("nsenter"),
+            format!("--net={}", network.display()),
+        ];
         all.extend_from_slice(words);
         // Neither setsid nor nsenter forks here: the process keeps its id when it becomes the program.
         let pid = spawn_detached(&command(&all), &self.log)?;
@@ -130,8 +139,13 @@ impl Service {
         let mut left = starts;
         loop {
             left = left.saturating_sub(1);
-            match self.start(program).and_then(|()| self.wait_ready(limit, &ready)) {
-                Err(_) if left > 0 && self.process().is_none() => std::thread::sleep(Duration::from_secs(1)),
+            match self
+                .start(program)
+                .and_then(|()| self.wait_ready(limit, &ready))
+            {
+                Err(_) if left > 0 && self.process().is_none() => {
+                    std::thread::sleep(Duration::from_secs(1))
+                }
                 done => return done,
             }
         }
@@ -162,7 +176,12 @@ impl Service {
             bail!(self.ended());
         }
         if !in_time {
-            bail!("{} is not ready after {} s; its log is {}.", self.name, limit.as_secs(), self.log.display());
+            bail!(
+                "{} is not ready after {} s; its log is {}.",
+                self.name,
+                limit.as_secs(),
+                self.log.display()
+            );
         }
         Ok(())
     }
@@ -170,7 +189,12 @@ impl Service {
     fn ended(&self) -> String {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let last = log.lines().rev().find(|line| !line.trim().is_empty());
-        format!("{} ended at once; the last line of {} is: {}", self.name, self.log.display(), last.unwrap_or("(empty)"))
+        format!(
+            "{} ended at once; the last line of {} is: {}",
+            self.name,
+            self.log.display(),
+            last.unwrap_or("(empty)")
+        )
     }
 }
 
@@ -178,7 +202,9 @@ impl Service {
 /// namespace /proc/self would not exist there and mount(8) would fail.
 pub(crate) fn enter_words(init: u32) -> Vec<String> {
     let pid = init.to_string();
-    ["nsenter", "-t", &pid, "-m", "-p", "-n", "-u", "-i", "--"].map(String::from).to_vec()
+    ["nsenter", "-t", &pid, "-m", "-p", "-n", "-u", "-i", "--"]
+        .map(String::from)
+        .to_vec()
 }
 
 #[cfg(test)]
@@ -225,14 +251,29 @@ mod tests {
         }
         let folder = tempfile::tempdir().unwrap();
         let (service, starts) = (service(folder.path()), folder.path().join("starts"));
-        let ends_twice = format!("echo >>{0}; [ $(wc -l <{0}) -gt 2 ] || exit 1; sleep 60", starts.display());
+        let ends_twice = format!(
+            "echo >>{0}; [ $(wc -l <{0}) -gt 2 ] || exit 1; sleep 60",
+            starts.display()
+        );
         let words = ["sh", "-c", &ends_twice].map(String::from).to_vec();
-        let program = Program { words, ..program("60") };
-        let count = || std::fs::read_to_string(&starts).unwrap_or_default().lines().count();
+        let program = Program {
+            words,
+            ..program("60")
+        };
+        let count = || {
+            std::fs::read_to_string(&starts)
+                .unwrap_or_default()
+                .lines()
+                .count()
+        };
         let limit = Duration::from_secs(10);
-        let refused = service.start_until_ready(&program, 2, limit, || count() > 2).unwrap_err();
+        let refused = service
+            .start_until_ready(&program, 2, limit, || count() > 2)
+            .unwrap_err();
         assert!(refused.to_string().contains("ended at once"), "{refused}");
-        service.start_until_ready(&program, 2, limit, || count() > 2).unwrap();
+        service
+            .start_until_ready(&program, 2, limit, || count() > 2)
+            .unwrap();
         assert_eq!(count(), 3);
         service.kill().unwrap();
     }

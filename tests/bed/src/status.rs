@@ -25,7 +25,11 @@ impl Status {
         let network = network::exists(&bed.layout().network());
         let api_only = bed.shape().is_some_and(|shape| shape.api_only);
         let mut processes = Vec::new();
-        let parts = if api_only { &Part::ALL[..2] } else { &Part::ALL[..] };
+        let parts = if api_only {
+            &Part::ALL[..2]
+        } else {
+            &Part::ALL[..]
+        };
         for part in parts {
             let process = bed.part(*part).service().process();
             processes.push((part.name().to_owned(), process));
@@ -41,7 +45,13 @@ impl Status {
             let table = ["get", "nodes", "--output=wide", "--request-timeout=5s"];
             output(&mut bed.kubectl(&table)).map_err(|cause| cause.to_string())
         });
-        Self { name: bed.layout().name().to_owned(), network, api_only, processes, nodes }
+        Self {
+            name: bed.layout().name().to_owned(),
+            network,
+            api_only,
+            processes,
+            nodes,
+        }
     }
 
     /// Whether everything that should run does.

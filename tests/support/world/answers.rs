@@ -16,36 +16,90 @@ impl World {
             .collect()
     }
 
-    pub(super) fn objects(&self, group: &str, resource: &str, scope: Option<&str>) -> Option<Vec<Value>> {
-        let operated = |cluster: &Cluster| cluster.operator.as_ref().is_some_and(|operator| operator.group == group);
+    pub(super) fn objects(
+        &self,
+        group: &str,
+        resource: &str,
+        scope: Option<&str>,
+    ) -> Option<Vec<Value>> {
+        let operated = |cluster: &Cluster| {
+            cluster
+                .operator
+                .as_ref()
+                .is_some_and(|operator| operator.group == group)
+        };
         if group != "batch" && self.clusters.iter().any(operated) {
-            let own = |cluster: &Cluster| if operated(cluster) { cluster.operator_objects(resource) } else { Vec::new() };
+            let own = |cluster: &Cluster| {
+                if operated(cluster) {
+                    cluster.operator_objects(resource)
+                } else {
+                    Vec::new()
+                }
+            };
             return Some(self.collect(scope, own));
         }
         Some(match resource {
-            "jobs" => self.collect(scope, |cluster| cluster.operator.as_ref().map_or_else(Vec::new, |it| it.jobs.clone())),
+            "jobs" => self.collect(scope, |cluster| {
+                cluster
+                    .operator
+                    .as_ref()
+                    .map_or_else(Vec::new, |it| it.jobs.clone())
+            }),
             "statefulsets" => self.collect(scope, |cluster| {
-                let is_made = cluster.operator.as_ref().is_none_or(|operator| !operator.without_set);
-                if is_made { vec![cluster.stateful_set()] } else { Vec::new() }
+                let is_made = cluster
+                    .operator
+                    .as_ref()
+                    .is_none_or(|operator| !operator.without_set);
+                if is_made {
+                    vec![cluster.stateful_set()]
+                } else {
+                    Vec::new()
+                }
             }),
             "pods" => {
-                let given = self.clusters.iter().flat_map(|cluster| cluster.seeding.given.keys().copied()).collect();
-                [self.collect(scope, Cluster::pods), self.helpers.pods(scope, &given)].concat()
+                let given = self
+                    .clusters
+                    .iter()
+                    .flat_map(|cluster| cluster.seeding.given.keys().copied())
+                    .collect();
+                [
+                    self.collect(scope, Cluster::pods),
+                    self.helpers.pods(scope, &given),
+                ]
+                .concat()
             }
             "persistentvolumeclaims" => self.collect(scope, Cluster::claims),
             "services" => self.collect(scope, Cluster::services),
             "endpointslices" => self.collect(scope, Cluster::endpoint_slices),
             "events" => self.collect(scope, Cluster::events),
-            "deployments" => self.operators.iter().map(|image| objects::operator(image)).collect(),
+            "deployments" => self
+                .operators
+                .iter()
+                .map(|image| objects::operator(image))
+                .collect(),
             "namespaces" => {
-                let names: BTreeSet<&String> = self.clusters.iter().map(|cluster| &cluster.namespace).collect();
-                names.into_iter().map(|name| json!({ "metadata": { "name": name } })).collect()
+                let names: BTreeSet<&String> = self
+                    .clusters
+                    .iter()
+                    .map(|cluster| &cluster.namespace)
+                    .collect();
+                names
+                    .into_iter()
+                    .map(|name| json!({ "metadata": { "name": name } }))
+                    .collect()
             }
             "poddisruptionbudgets" => self.collect(scope, Cluster::budgets),
             "persistentvolumes" => self.collect(None, Cluster::volumes),
-            "storageclasses" => self.clusters.first().map(|cluster| cluster.volumes.class()).into_iter().collect(),
+            "storageclasses" => self
+                .clusters
+                .first()
+                .map(|cluster| cluster.volumes.class())
+                .into_iter()
+                .collect(),
             "secrets" => {
-                let here = |secret: &&Value| scope.is_none_or(|namespace| secret["metadata"]["namespace"] == namespace);
+                let here = |secret: &&Value| {
+                    scope.is_none_or(|namespace| secret["metadata"]["namespace"] == namespace)
+                };
                 self.secrets.iter().filter(here).cloned().collect()
             }
             "cronjobs" => self.backups.cron_jobs.clone(),
@@ -53,7 +107,11 @@ impl World {
             "configmaps" => self.config_maps.objects(scope),
             "horizontalpodautoscalers" => self.horizontal.clone(),
             "verticalpodautoscalers" if !self.vertical.is_empty() => self.vertical.clone(),
-            "nodes" => self.nodes.iter().map(|(name, node)| node.object(name)).collect(),
+            "nodes" => self
+                .nodes
+                .iter()
+                .map(|(name, node)| node.object(name))
+                .collect(),
             _ => return None,
         })
     }
@@ -70,8 +128,15 @@ impl Shared {
             return Answer::Json(json!({ "major": "1", "minor": "34", "gitVersion": "v1.34.4" }));
         }
         if request.path == "/apis" {
-            let groups: BTreeSet<&str> = world.clusters.iter().filter_map(|it| Some(it.operator.as_ref()?.group)).collect();
-            let groups: Vec<Value> = groups.into_iter().map(|name| json!({ "name": name })).collect();
+            let groups: BTreeSet<&str> = world
+                .clusters
+                .iter()
+                .filter_map(|it| Some(it.operator.as_ref()?.group))
+                .collect();
+            let groups: Vec<Value> = groups
+                .into_iter()
+                .map(|name| json!({ "name": name }))
+                .collect();
             return Answer::Json(json!({ "groups": groups }));
         }
         let Some(asked) = Asked::of(request) else {
@@ -83,8 +148,8 @@ impl Shared {
         for cluster in &mut world.clusters {
             cluster.follow_check(&asked, request);
         }
-        if let Some(answer) =
-            restoring::answer(&mut world, &asked, request).or_else(|| volumes::answer(&mut world, &asked, request))
+        if let Some(answer) = restoring::answer(&mut world, &asked, request)
+            .or_else(|| volumes::answer(&mut world, &asked, request))
         {
             return answer;
         }
@@ -100,16 +165,23 @@ impl Shared {
         if asked.verb == "watch" {
             return watches::answer(self, &world, &asked, request);
         }
-        let Some(objects) = world.objects(&asked.group, &asked.resource, asked.namespace.as_deref()) else {
+        let Some(objects) =
+            world.objects(&asked.group, &asked.resource, asked.namespace.as_deref())
+        else {
             return Answer::error(404, "the server could not find the requested resource");
         };
         match &asked.name {
             None => {
                 let (version, items) = (self.version(), selected(objects, request));
                 world.told.note(request, version, &items);
-                Answer::Json(json!({ "metadata": { "resourceVersion": version.to_string() }, "items": items }))
+                Answer::Json(
+                    json!({ "metadata": { "resourceVersion": version.to_string() }, "items": items }),
+                )
             }
-            Some(name) => match objects.into_iter().find(|object| object["metadata"]["name"] == name.as_str()) {
+            Some(name) => match objects
+                .into_iter()
+                .find(|object| object["metadata"]["name"] == name.as_str())
+            {
                 Some(object) => Answer::Json(object),
                 None => Answer::error(404, format!("{} \"{name}\" not found", asked.resource)),
             },
@@ -129,14 +201,20 @@ pub struct Asked {
 
 impl Asked {
     pub fn of(request: &Request) -> Option<Self> {
-        let parts: Vec<&str> = request.path.split('/').filter(|part| !part.is_empty()).collect();
+        let parts: Vec<&str> = request
+            .path
+            .split('/')
+            .filter(|part| !part.is_empty())
+            .collect();
         let (group, parts) = match parts.as_slice() {
             ["api", _, parts @ ..] => ("", parts),
             ["apis", group, _, parts @ ..] => (*group, parts),
             _ => return None,
         };
         let (namespace, parts) = match parts {
-            ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (Some((*namespace).to_owned()), rest),
+            ["namespaces", namespace, rest @ ..] if !rest.is_empty() => {
+                (Some((*namespace).to_owned()), rest)
+            }
             rest => (None, rest),
         };
         let (resource, name) = match parts {
@@ -154,7 +232,13 @@ impl Asked {
             _ if name.is_some() => "get",
             _ => "list",
         };
-        Some(Self { group: group.to_owned(), verb, resource, namespace, name })
+        Some(Self {
+            group: group.to_owned(),
+            verb,
+            resource,
+            namespace,
+            name,
+        })
     }
 
     /// 403 in the words of the API server, if the permission is denied.
@@ -177,14 +261,24 @@ impl Asked {
 
 /// The label selectors the program uses: `key`, `key=value`, `key in (a,b)`.
 pub fn selected(mut objects: Vec<Value>, request: &Request) -> Vec<Value> {
-    if let Some(name) = request.query("fieldSelector").and_then(|fields| fields.strip_prefix("metadata.name=")) {
+    if let Some(name) = request
+        .query("fieldSelector")
+        .and_then(|fields| fields.strip_prefix("metadata.name="))
+    {
         objects.retain(|object| object["metadata"]["name"] == name);
     }
-    let Some(selector) = request.query("labelSelector") else { return objects };
+    let Some(selector) = request.query("labelSelector") else {
+        return objects;
+    };
     let matches = |object: &Value| {
         let label = |key: &str| object["metadata"]["labels"][key.trim()].as_str();
         if let Some((key, values)) = selector.split_once(" in (") {
-            return label(key).is_some_and(|own| values.trim_end_matches(')').split(',').any(|value| value == own));
+            return label(key).is_some_and(|own| {
+                values
+                    .trim_end_matches(')')
+                    .split(',')
+                    .any(|value| value == own)
+            });
         }
         match selector.split_once('=') {
             Some((key, value)) => label(key) == Some(value),

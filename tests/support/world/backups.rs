@@ -35,12 +35,20 @@ pub struct Backups {
 }
 
 pub fn sum(text: &str) -> String {
-    Sha256::digest(text.as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect()
+    Sha256::digest(text.as_bytes())
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 fn setting(script: &[String], name: &str) -> String {
     let start = format!("{name}='");
-    script.iter().rev().find_map(|line| line.strip_prefix(&start)?.strip_suffix('\'')).unwrap_or_default().to_owned()
+    script
+        .iter()
+        .rev()
+        .find_map(|line| line.strip_prefix(&start)?.strip_suffix('\''))
+        .unwrap_or_default()
+        .to_owned()
 }
 
 impl Shared {
@@ -166,10 +174,19 @@ impl Shared {
         let text = self.taken().await;
         let mut world = self.lock();
         if world.backups.is_full {
-            return Err("tee: db.part: No space left on device\nthe volume cannot store the backup");
+            return Err(
+                "tee: db.part: No space left on device\nthe volume cannot store the backup",
+            );
         }
-        let said = format!("kubectl-mariadb: sha256 {}\nkubectl-mariadb: size {}\n", sum(&text), text.len());
-        world.backups.files.insert(format!("{file}.part"), (text, None));
+        let said = format!(
+            "kubectl-mariadb: sha256 {}\nkubectl-mariadb: size {}\n",
+            sum(&text),
+            text.len()
+        );
+        world
+            .backups
+            .files
+            .insert(format!("{file}.part"), (text, None));
         Ok(said)
     }
 

@@ -19,7 +19,9 @@ impl Cluster {
         let names_ninth = |selector: &str| selector.contains(&format!(",{})", self.pod(8)));
         let read = match (asked.verb, asked.resource.as_str()) {
             ("get", "statefulsets") if asked.name.as_ref() == Some(&self.name) => Read::Set,
-            ("list", "pods") if request.query("labelSelector").is_some_and(names_ninth) => Read::Pods,
+            ("list", "pods") if request.query("labelSelector").is_some_and(names_ninth) => {
+                Read::Pods
+            }
             // The StatefulSet is also read before a change; that begins no check. Heartbeats come at any time.
             ("patch" | "create" | "delete", resource) if resource != "configmaps" => {
                 self.controller.check = None;
@@ -27,7 +29,12 @@ impl Cluster {
             }
             _ => return,
         };
-        if self.controller.check.take().is_none_or(|first| first == read) {
+        if self
+            .controller
+            .check
+            .take()
+            .is_none_or(|first| first == read)
+        {
             self.controller.check = Some(read);
             self.tick();
         }

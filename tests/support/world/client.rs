@@ -39,16 +39,31 @@ pub enum Then {
 
 impl Reply {
     pub fn rows(columns: &[&'static str], rows: &[&[Option<&'static str>]]) -> Self {
-        let set = (columns.to_vec(), rows.iter().map(|row| row.to_vec()).collect());
-        Self { sets: vec![set], rows_affected: -1, ..Self::default() }
+        let set = (
+            columns.to_vec(),
+            rows.iter().map(|row| row.to_vec()).collect(),
+        );
+        Self {
+            sets: vec![set],
+            rows_affected: -1,
+            ..Self::default()
+        }
     }
 
     pub fn error(code: u32, message: &'static str) -> Self {
-        Self { rows_affected: -1, warnings: vec![("Error", code, message)], ..Self::default() }
+        Self {
+            rows_affected: -1,
+            warnings: vec![("Error", code, message)],
+            ..Self::default()
+        }
     }
 
     pub fn then(then: Then) -> Self {
-        Self { rows_affected: -1, then, ..Self::default() }
+        Self {
+            rows_affected: -1,
+            then,
+            ..Self::default()
+        }
     }
 }
 
@@ -58,21 +73,40 @@ pub fn is_started_by(script: &[String]) -> bool {
 }
 
 /// Reads statements until stdin ends.
-pub async fn run(world: Shared, mut exec: Exec, cluster: String, ordinal: u32, script: Vec<String>) {
-    let database = script.iter().find_map(|line| line.strip_prefix("database='")?.strip_suffix('\''));
-    let mut session = Session { database: database.unwrap_or_default().to_owned(), ..Session::default() };
+pub async fn run(
+    world: Shared,
+    mut exec: Exec,
+    cluster: String,
+    ordinal: u32,
+    script: Vec<String>,
+) {
+    let database = script
+        .iter()
+        .find_map(|line| line.strip_prefix("database='")?.strip_suffix('\''));
+    let mut session = Session {
+        database: database.unwrap_or_default().to_owned(),
+        ..Session::default()
+    };
     {
         let mut world = world.lock();
-        let account = script.iter().find_map(|line| line.strip_prefix("given_user='")?.strip_suffix('\'')).unwrap_or_default();
+        let account = script
+            .iter()
+            .find_map(|line| line.strip_prefix("given_user='")?.strip_suffix('\''))
+            .unwrap_or_default();
         world.accounts.push(account.to_owned());
         world.connections += 1;
         session.id = world.connections;
     }
-    let given = script.iter().find_map(|line| line.strip_prefix("given='")?.strip_suffix('\'')).unwrap_or_default();
+    let given = script
+        .iter()
+        .find_map(|line| line.strip_prefix("given='")?.strip_suffix('\''))
+        .unwrap_or_default();
     let state = if world.lock().cluster(&cluster).engine.runs(ordinal) {
         world.lock().cluster(&cluster).members[&ordinal].sql
     } else {
-        Sql::Refuses("ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)")
+        Sql::Refuses(
+            "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)",
+        )
     };
     match state {
         Sql::Answers => {}
@@ -100,9 +134,19 @@ pub async fn run(world: Shared, mut exec: Exec, cluster: String, ordinal: u32, s
         }
         let text = std::mem::take(&mut statement);
         let text = text.trim_end();
-        world.lock().statements.push((format!("{cluster}-{ordinal}"), text.to_owned()));
-        if !session.answer(&world, &mut exec, &cluster, ordinal, text).await {
-            return if session.broken { exec.reset() } else { exec.exit(1).await };
+        world
+            .lock()
+            .statements
+            .push((format!("{cluster}-{ordinal}"), text.to_owned()));
+        if !session
+            .answer(&world, &mut exec, &cluster, ordinal, text)
+            .await
+        {
+            return if session.broken {
+                exec.reset()
+            } else {
+                exec.exit(1).await
+            };
         }
     }
     exec.exit(0).await;
@@ -112,10 +156,16 @@ pub async fn run(world: Shared, mut exec: Exec, cluster: String, ordinal: u32, s
 fn order(world: &Shared, cluster: &str, ordinal: u32, text: &str) -> Option<Result<(), Failed>> {
     let mut world = world.lock();
     let cluster = world.cluster(cluster);
-    let pods: Vec<(u32, String)> = cluster.members.keys().map(|ordinal| (*ordinal, cluster.pod(*ordinal))).collect();
+    let pods: Vec<(u32, String)> = cluster
+        .members
+        .keys()
+        .map(|ordinal| (*ordinal, cluster.pod(*ordinal)))
+        .collect();
     let named = |host: &str| {
         let first = host.split('.').next()?;
-        pods.iter().find(|(_, pod)| pod == first).map(|(ordinal, _)| *ordinal)
+        pods.iter()
+            .find(|(_, pod)| pod == first)
+            .map(|(ordinal, _)| *ordinal)
     };
     match &mut cluster.engine {
         Engine::Gtid(replication) => replication.order(ordinal, text, named),
@@ -124,7 +174,12 @@ fn order(world: &Shared, cluster: &str, ordinal: u32, text: &str) -> Option<Resu
 }
 
 /// The answer to a query about positions and threads of a replicating server.
-fn question(world: &Shared, cluster: &str, ordinal: u32, text: &str) -> Option<Vec<(&'static str, String)>> {
+fn question(
+    world: &Shared,
+    cluster: &str,
+    ordinal: u32,
+    text: &str,
+) -> Option<Vec<(&'static str, String)>> {
     match &world.lock().cluster(cluster).engine {
         Engine::Gtid(replication) => replication.told(ordinal, text),
         Engine::Galera(_) => None,
@@ -142,14 +197,25 @@ struct Session {
 
 impl Session {
     /// Returns whether the session continues.
-    async fn answer(&mut self, world: &Shared, exec: &mut Exec, cluster: &str, ordinal: u32, text: &str) -> bool {
+    async fn answer(
+        &mut self,
+        world: &Shared,
+        exec: &mut Exec,
+        cluster: &str,
+        ordinal: u32,
+        text: &str,
+    ) -> bool {
         if text.starts_with("SELECT ROW_COUNT() AS") {
             exec.stdout(self.standing(world, cluster, ordinal)).await;
             return true;
         }
         if text == "SHOW WARNINGS" {
             let row = |(level, code, message): &(&str, u32, &str)| {
-                vec![Some((*level).to_owned()), Some(code.to_string()), Some((*message).to_owned())]
+                vec![
+                    Some((*level).to_owned()),
+                    Some(code.to_string()),
+                    Some((*message).to_owned()),
+                ]
             };
             let rows: Vec<_> = self.warnings.iter().map(row).collect();
             exec.stdout(xml(&["Level", "Code", "Message"], &rows)).await;
@@ -163,8 +229,10 @@ impl Session {
             return self.ordered(world, exec, text, outcome).await;
         }
         if let Some(row) = question(world, cluster, ordinal, text) {
-            let (columns, row): (Vec<&str>, Vec<Option<String>>) =
-                row.into_iter().map(|(name, value)| (name, Some(value).filter(|value| value != "NULL"))).unzip();
+            let (columns, row): (Vec<&str>, Vec<Option<String>>) = row
+                .into_iter()
+                .map(|(name, value)| (name, Some(value).filter(|value| value != "NULL")))
+                .unzip();
             exec.stdout(xml(&columns, &[row])).await;
             return true;
         }
@@ -177,7 +245,10 @@ impl Session {
         ]
         .iter()
         .any(|start| text.starts_with(start))
-            && !world.peek().replies.contains_key(&(String::new(), text.to_owned()))
+            && !world
+                .peek()
+                .replies
+                .contains_key(&(String::new(), text.to_owned()))
         {
             return true;
         }
@@ -186,21 +257,39 @@ impl Session {
             return true;
         }
         if text.starts_with("SELECT s.SCHEMA_NAME") {
-            let row = |name: &str, tables: &str| [name, tables, "16384"].map(|value| Some(value.to_owned())).to_vec();
-            exec.stdout(xml(&["SCHEMA_NAME", "tables", "bytes"], &[row("mysql", "31"), row("shop", "3")])).await;
+            let row = |name: &str, tables: &str| {
+                [name, tables, "16384"]
+                    .map(|value| Some(value.to_owned()))
+                    .to_vec()
+            };
+            exec.stdout(xml(
+                &["SCHEMA_NAME", "tables", "bytes"],
+                &[row("mysql", "31"), row("shop", "3")],
+            ))
+            .await;
             return true;
         }
         if text.starts_with("SELECT UNIX_TIMESTAMP(), @@GLOBAL.gtid_current_pos") {
-            let row = [Some("1767326400"), Some("0-100-7"), Some("0-100-7"), None].map(|value| value.map(str::to_owned));
-            exec.stdout(xml(&["now", "current", "logged", "seqno"], &[row.to_vec()])).await;
+            let row = [Some("1767326400"), Some("0-100-7"), Some("0-100-7"), None]
+                .map(|value| value.map(str::to_owned));
+            exec.stdout(xml(&["now", "current", "logged", "seqno"], &[row.to_vec()]))
+                .await;
             return true;
         }
         if text == "SELECT @@lower_case_table_names" {
-            exec.stdout(xml(&["@@lower_case_table_names"], &[vec![Some("0".to_owned())]])).await;
+            exec.stdout(xml(
+                &["@@lower_case_table_names"],
+                &[vec![Some("0".to_owned())]],
+            ))
+            .await;
             return true;
         }
         if text == "SELECT @@GLOBAL.event_scheduler" {
-            exec.stdout(xml(&["@@GLOBAL.event_scheduler"], &[vec![Some("OFF".to_owned())]])).await;
+            exec.stdout(xml(
+                &["@@GLOBAL.event_scheduler"],
+                &[vec![Some("OFF".to_owned())]],
+            ))
+            .await;
             return true;
         }
         // No server has scheduled events, or tables.
@@ -214,7 +303,10 @@ impl Session {
             exec.stdout(xml(&["1"], &[])).await;
             return true;
         }
-        if let Some(database) = text.strip_prefix("USE ").or_else(|| text.strip_prefix("use ")) {
+        if let Some(database) = text
+            .strip_prefix("USE ")
+            .or_else(|| text.strip_prefix("use "))
+        {
             database.clone_into(&mut self.database);
             self.rows_affected = 0;
             return true;
@@ -223,30 +315,54 @@ impl Session {
     }
 
     /// Reports the result of a statement that changed the server. Returns whether the session continues.
-    async fn ordered(&mut self, world: &Shared, exec: &mut Exec, text: &str, outcome: Result<(), Failed>) -> bool {
+    async fn ordered(
+        &mut self,
+        world: &Shared,
+        exec: &mut Exec,
+        text: &str,
+        outcome: Result<(), Failed>,
+    ) -> bool {
         {
             let mut world = world.lock();
             world.orders += 1;
             self.broken = world.breaks_after == Some(world.orders);
         }
         self.rows_affected = if outcome.is_ok() { 0 } else { -1 };
-        self.warnings = outcome.err().map(|(code, message)| ("Error", code, message)).into_iter().collect();
+        self.warnings = outcome
+            .err()
+            .map(|(code, message)| ("Error", code, message))
+            .into_iter()
+            .collect();
         if let Some((_, code, message)) = self.warnings.first() {
             exec.stderr(format!("--------------\n{text}\n--------------\n\nERROR {code} (HY000) at line 1: {message}\n")).await;
         }
         !self.broken
     }
 
-    async fn reply(&mut self, world: &Shared, exec: &mut Exec, cluster: &str, ordinal: u32, text: &str) -> bool {
+    async fn reply(
+        &mut self,
+        world: &Shared,
+        exec: &mut Exec,
+        cluster: &str,
+        ordinal: u32,
+        text: &str,
+    ) -> bool {
         let pod = format!("{cluster}-{ordinal}");
         let reply = {
             let world = world.lock();
-            world.replies.get(&(pod, text.to_owned())).or_else(|| world.replies.get(&(String::new(), text.to_owned()))).cloned()
+            world
+                .replies
+                .get(&(pod, text.to_owned()))
+                .or_else(|| world.replies.get(&(String::new(), text.to_owned())))
+                .cloned()
         };
-        let reply = reply.unwrap_or_else(|| Reply::error(1064, "You have an error in your SQL syntax"));
+        let reply =
+            reply.unwrap_or_else(|| Reply::error(1064, "You have an error in your SQL syntax"));
         for (columns, rows) in &reply.sets {
-            let rows: Vec<Vec<Option<String>>> =
-                rows.iter().map(|row| row.iter().map(|value| value.map(str::to_owned)).collect()).collect();
+            let rows: Vec<Vec<Option<String>>> = rows
+                .iter()
+                .map(|row| row.iter().map(|value| value.map(str::to_owned)).collect())
+                .collect();
             exec.stdout(xml(columns, &rows)).await;
         }
         (self.rows_affected, self.warnings) = (reply.rows_affected, reply.warnings);
@@ -259,7 +375,10 @@ impl Session {
                 self.warnings = vec![("Error", 1317, "Query execution was interrupted")];
             }
             Then::ServerLost => {
-                exec.stderr("ERROR 2013 (HY000) at line 9: Lost connection to server during query\n").await;
+                exec.stderr(
+                    "ERROR 2013 (HY000) at line 9: Lost connection to server during query\n",
+                )
+                .await;
                 return false;
             }
             Then::ConnectionLost => {
@@ -267,7 +386,9 @@ impl Session {
                 return false;
             }
         }
-        if let Some((_, code, message)) = self.warnings.iter().find(|(level, _, _)| *level == "Error") {
+        if let Some((_, code, message)) =
+            self.warnings.iter().find(|(level, _, _)| *level == "Error")
+        {
             exec.stderr(format!("--------------\n{text}\n--------------\n\nERROR {code} (42000) at line 1: {message}\n")).await;
         }
         true
@@ -282,7 +403,11 @@ impl Session {
             Engine::Galera(_) => false,
             Engine::Gtid(replication) => replication.server(ordinal).read_only,
         };
-        let errors = self.warnings.iter().filter(|(level, _, _)| *level == "Error").count();
+        let errors = self
+            .warnings
+            .iter()
+            .filter(|(level, _, _)| *level == "Error")
+            .count();
         let values = [
             self.rows_affected.to_string(),
             self.warnings.len().to_string(),
@@ -293,7 +418,11 @@ impl Session {
             format!("{}-MariaDB", cluster.version),
             u8::from(read_only).to_string(),
         ];
-        let row = values.into_iter().enumerate().map(|(at, value)| (at != 4 || !value.is_empty()).then_some(value)).collect();
+        let row = values
+            .into_iter()
+            .enumerate()
+            .map(|(at, value)| (at != 4 || !value.is_empty()).then_some(value))
+            .collect();
         xml(
             &[
                 MARK,
@@ -312,7 +441,12 @@ impl Session {
 
 /// As the client prints it.
 fn xml(columns: &[&str], rows: &[Vec<Option<String>>]) -> String {
-    let escaped = |text: &str| text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
+    let escaped = |text: &str| {
+        text.replace('&', "&amp;")
+            .replace('<', "&lt;")
+            .replace('>', "&gt;")
+            .replace('"', "&quot;")
+    };
     let mut text =
         "<?xml version=\"1.0\"?>\n\n<resultset statement=\"…\" xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\">"
             .to_owned();
@@ -320,8 +454,19 @@ fn xml(columns: &[&str], rows: &[Vec<Option<String>>]) -> String {
         text.push_str("\n  <row>\n");
         for (name, value) in columns.iter().zip(row) {
             match value {
-                Some(value) => writeln!(text, "\t<field name=\"{}\">{}</field>", escaped(name), escaped(value)).unwrap(),
-                None => writeln!(text, "\t<field name=\"{}\" xsi:nil=\"true\" />", escaped(name)).unwrap(),
+                Some(value) => writeln!(
+                    text,
+                    "\t<field name=\"{}\">{}</field>",
+                    escaped(name),
+                    escaped(value)
+                )
+                .unwrap(),
+                None => writeln!(
+                    text,
+                    "\t<field name=\"{}\" xsi:nil=\"true\" />",
+                    escaped(name)
+                )
+                .unwrap(),
             }
         }
         text.push_str("  </row>");

@@ -188,7 +188,9 @@ impl Cluster {
             image: "mariadb:11.8".to_owned(),
             version: "11.8.6".to_owned(),
             args: Vec::new(),
-            members: (0..replicas).map(|ordinal| (ordinal, Member::new(ordinal))).collect(),
+            members: (0..replicas)
+                .map(|ordinal| (ordinal, Member::new(ordinal)))
+                .collect(),
             engine,
             disruptions_allowed: 1,
             warnings: Vec::new(),
@@ -213,19 +215,35 @@ impl Cluster {
     }
 
     pub fn galera(namespace: &str, name: &str, replicas: u32) -> Self {
-        Self::new(namespace, name, replicas, Engine::Galera(Galera::healthy(name, 0..replicas)))
+        Self::new(
+            namespace,
+            name,
+            replicas,
+            Engine::Galera(Galera::healthy(name, 0..replicas)),
+        )
     }
 
     /// Ordinal 0 is the primary; with one replica count, a single server.
     pub fn replication(namespace: &str, name: &str, replicas: u32) -> Self {
         // As in `tests/bed`: the Service of a replicating set that is written by hand selects the first pod by its name.
         let clients = Some(0);
-        Self { clients, ..Self::new(namespace, name, replicas, Engine::Gtid(Replication::healthy(0..replicas))) }
+        Self {
+            clients,
+            ..Self::new(
+                namespace,
+                name,
+                replicas,
+                Engine::Gtid(Replication::healthy(0..replicas)),
+            )
+        }
     }
 
     /// The Service for clients selects one pod.
     pub fn led_to(self, ordinal: u32) -> Self {
-        Self { clients: Some(ordinal), ..self }
+        Self {
+            clients: Some(ordinal),
+            ..self
+        }
     }
 
     /// The same replicating servers with another primary, which the Service for clients selects.
@@ -233,12 +251,16 @@ impl Cluster {
         let ordinals = self.members.keys().copied().collect();
         self.engine = Engine::Gtid(Replication::led_by(Some(primary), ordinals));
         self.clients = Some(primary);
-        self.members.values_mut().for_each(|member| member.starts_read_only = Some(true));
+        self.members
+            .values_mut()
+            .for_each(|member| member.starts_read_only = Some(true));
         self
     }
 
     pub fn member(&mut self, ordinal: u32) -> &mut Member {
-        self.members.get_mut(&ordinal).expect("a member of this cluster")
+        self.members
+            .get_mut(&ordinal)
+            .expect("a member of this cluster")
     }
 
     /// A new member, without a pod, on a new and empty volume.
@@ -248,7 +270,13 @@ impl Cluster {
     }
 
     pub(super) fn add_member(&mut self, ordinal: u32) {
-        self.members.insert(ordinal, Member { pod: Pod::Absent, ..Member::new(ordinal) });
+        self.members.insert(
+            ordinal,
+            Member {
+                pod: Pod::Absent,
+                ..Member::new(ordinal)
+            },
+        );
     }
 
     /// Its Galera; the test knows that it has one.
@@ -269,8 +297,15 @@ impl Cluster {
     /// Scales the set: surplus servers stop cleanly, the highest first; their volumes stay.
     pub fn scale(&mut self, replicas: u32) {
         self.replicas = replicas;
-        let (running, down): (Vec<u32>, Vec<u32>) = self.members.keys().partition(|ordinal| self.engine.runs(**ordinal));
-        for ordinal in running.into_iter().rev().filter(|ordinal| *ordinal >= replicas) {
+        let (running, down): (Vec<u32>, Vec<u32>) = self
+            .members
+            .keys()
+            .partition(|ordinal| self.engine.runs(**ordinal));
+        for ordinal in running
+            .into_iter()
+            .rev()
+            .filter(|ordinal| *ordinal >= replicas)
+        {
             self.engine.stop(ordinal);
             self.member(ordinal).pod = Pod::Absent;
         }
@@ -285,7 +320,10 @@ impl Cluster {
         self.engine.kill(ordinal);
         let member = self.member(ordinal);
         member.restarts += 5;
-        member.pod = Pod::Waiting { reason: "CrashLoopBackOff", message: "back-off 2m40s restarting failed container" };
+        member.pod = Pod::Waiting {
+            reason: "CrashLoopBackOff",
+            message: "back-off 2m40s restarting failed container",
+        };
     }
 
     pub fn pod(&self, ordinal: u32) -> String {
@@ -298,6 +336,11 @@ impl Cluster {
 
     /// How others name the pod.
     pub fn host(&self, ordinal: u32) -> String {
-        format!("{0}.{1}.{2}.svc.cluster.local", self.pod(ordinal), self.name, self.namespace)
+        format!(
+            "{0}.{1}.{2}.svc.cluster.local",
+            self.pod(ordinal),
+            self.name,
+            self.namespace
+        )
     }
 }

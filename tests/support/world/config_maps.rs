@@ -14,13 +14,18 @@ pub struct ConfigMaps {
 
 impl ConfigMaps {
     pub fn objects(&self, namespace: Option<&str>) -> Vec<Value> {
-        let here = |map: &&Value| namespace.is_none_or(|namespace| map["metadata"]["namespace"] == namespace);
+        let here = |map: &&Value| {
+            namespace.is_none_or(|namespace| map["metadata"]["namespace"] == namespace)
+        };
         self.maps.values().filter(here).cloned().collect()
     }
 
     /// What is kept under a key, read as JSON.
     pub fn kept(&self, name: &str, key: &str) -> Value {
-        self.maps.get(name).and_then(|map| serde_json::from_str(map["data"][key].as_str()?).ok()).unwrap_or_default()
+        self.maps
+            .get(name)
+            .and_then(|map| serde_json::from_str(map["data"][key].as_str()?).ok())
+            .unwrap_or_default()
     }
 
     pub fn create(&mut self, namespace: &str, mut map: Value) -> Answer {
@@ -38,11 +43,17 @@ impl ConfigMaps {
         };
         // The last backup depends on nothing else in it.
         let is_backup = patch["data"].as_object().unwrap().keys().eq(["backup"]);
-        assert!(is_backup || patch["metadata"]["resourceVersion"].is_string(), "every change names the version it is made for");
-        if !is_backup && patch["metadata"]["resourceVersion"] != map["metadata"]["resourceVersion"] {
+        assert!(
+            is_backup || patch["metadata"]["resourceVersion"].is_string(),
+            "every change names the version it is made for"
+        );
+        if !is_backup && patch["metadata"]["resourceVersion"] != map["metadata"]["resourceVersion"]
+        {
             return Answer::error(
                 409,
-                format!("Operation cannot be fulfilled on configmaps \"{name}\": the object has been modified"),
+                format!(
+                    "Operation cannot be fulfilled on configmaps \"{name}\": the object has been modified"
+                ),
             );
         }
         for (key, value) in patch["data"].as_object().unwrap() {

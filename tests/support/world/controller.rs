@@ -64,7 +64,10 @@ enum State {
     Ended,
 }
 
-const CREATING: Pod = Pod::Waiting { reason: "ContainerCreating", message: "" };
+const CREATING: Pod = Pod::Waiting {
+    reason: "ContainerCreating",
+    message: "",
+};
 
 impl Cluster {
     /// A set whose controller acts.
@@ -100,13 +103,24 @@ impl Cluster {
     }
 
     fn end_bootstrap_node(&mut self) {
-        let Some(bootstrap_node) =
-            self.controller.bootstrap_node.as_ref().filter(|bootstrap_node| bootstrap_node.state == State::Running)
+        let Some(bootstrap_node) = self
+            .controller
+            .bootstrap_node
+            .as_ref()
+            .filter(|bootstrap_node| bootstrap_node.state == State::Running)
         else {
             return;
         };
-        let (ordinal, Some(ends)) = (bootstrap_node.ordinal, self.controller.bootstrap_node_ends) else { return };
-        if !self.as_galera().primaries().iter().any(|members| members.contains(&ordinal) && members.len() > ends.joined) {
+        let (ordinal, Some(ends)) = (bootstrap_node.ordinal, self.controller.bootstrap_node_ends)
+        else {
+            return;
+        };
+        if !self
+            .as_galera()
+            .primaries()
+            .iter()
+            .any(|members| members.contains(&ordinal) && members.len() > ends.joined)
+        {
             return;
         }
         if ends.cleanly {
@@ -121,7 +135,9 @@ impl Cluster {
     fn tick_bootstrap_node(&mut self) {
         self.end_bootstrap_node();
         let fails = self.controller.bootstrap_node_fails;
-        let Some(bootstrap_node) = &mut self.controller.bootstrap_node else { return };
+        let Some(bootstrap_node) = &mut self.controller.bootstrap_node else {
+            return;
+        };
         let ordinal = bootstrap_node.ordinal;
         match bootstrap_node.state {
             State::Starting => {
@@ -160,10 +176,18 @@ impl Cluster {
                 member.has_claim = false;
             }
         }
-        let creating: Vec<u32> =
-            self.members.iter().filter(|(_, member)| member.pod == CREATING).map(|(ordinal, _)| *ordinal).collect();
+        let creating: Vec<u32> = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.pod == CREATING)
+            .map(|(ordinal, _)| *ordinal)
+            .collect();
         for ordinal in creating {
-            assert!(!self.engine.runs(ordinal), "two servers on the volume of {}", self.pod(ordinal));
+            assert!(
+                !self.engine.runs(ordinal),
+                "two servers on the volume of {}",
+                self.pod(ordinal)
+            );
             if let Some(pod) = self.comes_up(ordinal) {
                 self.member(ordinal).pod = pod;
                 continue;
@@ -184,12 +208,29 @@ impl Cluster {
     }
 
     fn tick_controller(&mut self) {
-        let present: Vec<u32> = self.members.iter().filter(|(_, member)| member.pod != Pod::Absent).map(|(o, _)| *o).collect();
-        let ready = |cluster: &Self, ordinal: u32| cluster.members[&ordinal].pod == Pod::Running { ready: true };
+        let present: Vec<u32> = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.pod != Pod::Absent)
+            .map(|(o, _)| *o)
+            .collect();
+        let ready = |cluster: &Self, ordinal: u32| {
+            cluster.members[&ordinal].pod == Pod::Running { ready: true }
+        };
         let ordered = self.controller.ordered;
-        for ordinal in present.iter().rev().copied().filter(|ordinal| !self.wants(*ordinal)).collect::<Vec<_>>() {
+        for ordinal in present
+            .iter()
+            .rev()
+            .copied()
+            .filter(|ordinal| !self.wants(*ordinal))
+            .collect::<Vec<_>>()
+        {
             // The controller waits for an unready pod below before it continues from the top (safety B1).
-            if ordered && present.iter().any(|other| *other != ordinal && !ready(self, *other)) {
+            if ordered
+                && present
+                    .iter()
+                    .any(|other| *other != ordinal && !ready(self, *other))
+            {
                 return;
             }
             self.controller.leaving.insert(ordinal);
@@ -200,7 +241,8 @@ impl Cluster {
                 return;
             }
         }
-        let wanted: Vec<u32> = (self.controller.start..self.controller.start + self.replicas).collect();
+        let wanted: Vec<u32> =
+            (self.controller.start..self.controller.start + self.replicas).collect();
         for ordinal in wanted {
             if !self.members.contains_key(&ordinal) {
                 self.grow(ordinal);
@@ -213,7 +255,11 @@ impl Cluster {
                 if member.sql == Sql::Unresponsive {
                     member.sql = Sql::Answers;
                 }
-                member.pod = if room { CREATING } else { Pod::Pending("0/3 nodes are available: 3 Insufficient memory.") };
+                member.pod = if room {
+                    CREATING
+                } else {
+                    Pod::Pending("0/3 nodes are available: 3 Insufficient memory.")
+                };
                 if !member.has_claim {
                     if member.claim_node.take().is_some() {
                         member.node = "n1".to_owned();
@@ -254,7 +300,8 @@ impl Cluster {
     /// The bootstrap pod, as the API server has it.
     pub fn bootstrap_node(&self) -> Option<Value> {
         let bootstrap_node = self.controller.bootstrap_node.as_ref()?;
-        let running = bootstrap_node.state == State::Running || bootstrap_node.state == State::Leaving;
+        let running =
+            bootstrap_node.state == State::Running || bootstrap_node.state == State::Leaving;
         let state = match bootstrap_node.state {
             State::Starting => json!({ "waiting": { "reason": "ContainerCreating" } }),
             State::Running | State::Leaving => json!({ "running": {} }),
@@ -280,13 +327,20 @@ impl Cluster {
     fn patch(&mut self, operations: &Value) -> Option<()> {
         let mut object = self.stateful_set();
         apply(&mut object, operations)?;
-        let (spec, number) = (&object["spec"], |value: &Value| u32::try_from(value.as_u64().unwrap_or(0)).unwrap());
+        let (spec, number) = (&object["spec"], |value: &Value| {
+            u32::try_from(value.as_u64().unwrap_or(0)).unwrap()
+        });
         self.replicas = number(&spec["replicas"]);
         self.controller.start = number(&spec["ordinals"]["start"]);
         self.controller.writes_ordinals = !spec["ordinals"].is_null();
-        self.controller.deletes_claims = spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete";
+        self.controller.deletes_claims =
+            spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete";
         self.patch_rollout(spec);
-        assert_eq!(self.stateful_set()["spec"], *spec, "no change of this world: {operations}");
+        assert_eq!(
+            self.stateful_set()["spec"],
+            *spec,
+            "no change of this world: {operations}"
+        );
         self.controller.generation += 1;
         Some(())
     }
@@ -300,28 +354,54 @@ impl Cluster {
 
 /// Changes `object` by JSON-patch operations, all of them or none.
 pub(super) fn apply(object: &mut Value, operations: &Value) -> Option<()> {
-    let tests = operations.as_array().unwrap().iter().filter(|operation| operation["op"] == "test").count();
-    assert!(tests >= 2, "a change must test what it was made for: {operations}");
+    let tests = operations
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|operation| operation["op"] == "test")
+        .count();
+    assert!(
+        tests >= 2,
+        "a change must test what it was made for: {operations}"
+    );
     let operations: json_patch::Patch = serde_json::from_value(operations.clone()).unwrap();
     json_patch::patch(object, &operations).ok()
 }
 
 impl Shared {
     /// What operations write, and read of it.
-    pub(super) fn operations(&self, world: &mut World, asked: &Asked, request: &Request) -> Option<Answer> {
+    pub(super) fn operations(
+        &self,
+        world: &mut World,
+        asked: &Asked,
+        request: &Request,
+    ) -> Option<Answer> {
         let namespace = asked.namespace.clone().unwrap_or_default();
         let body = || serde_json::from_slice::<Value>(&request.body).unwrap();
         // A command may wait for the deletion of a pod.
-        if let ("get", "pods", Some(name)) = (asked.verb, asked.resource.as_str(), asked.name.as_deref()) {
+        if let ("get", "pods", Some(name)) =
+            (asked.verb, asked.resource.as_str(), asked.name.as_deref())
+        {
             let goes = |cluster: &&mut Cluster| {
-                cluster.members.keys().any(|ordinal| cluster.is_leaving(*ordinal) && cluster.pod(*ordinal) == name)
+                cluster
+                    .members
+                    .keys()
+                    .any(|ordinal| cluster.is_leaving(*ordinal) && cluster.pod(*ordinal) == name)
             };
-            world.clusters.iter_mut().filter(goes).for_each(Cluster::tick);
+            world
+                .clusters
+                .iter_mut()
+                .filter(goes)
+                .for_each(Cluster::tick);
         }
         match (asked.verb, asked.resource.as_str(), asked.name.as_deref()) {
             // A command may wait for the operator to move the primary.
             ("get", "mariadbs", Some(name)) => {
-                world.clusters.iter_mut().filter(|cluster| cluster.name == name).for_each(Cluster::move_primary);
+                world
+                    .clusters
+                    .iter_mut()
+                    .filter(|cluster| cluster.name == name)
+                    .for_each(Cluster::move_primary);
                 None
             }
             ("create", "configmaps", None) => Some(world.config_maps.create(&namespace, body())),
@@ -329,14 +409,30 @@ impl Shared {
             ("patch", "mariadbs", Some(name)) => {
                 let dry_run = request.query("dryRun").is_some();
                 let answer = world.cluster(name).patch_operator(&body(), dry_run);
-                let refused = || Answer::error(422, "the server rejected our request due to an error in our request");
+                let refused = || {
+                    Answer::error(
+                        422,
+                        "the server rejected our request due to an error in our request",
+                    )
+                };
                 Some(answer.map_or_else(refused, Answer::Json))
             }
             ("patch", "services", Some(name)) => {
-                let leads = |cluster: &&mut Cluster| cluster.services().iter().any(|service| service["metadata"]["name"] == name);
+                let leads = |cluster: &&mut Cluster| {
+                    cluster
+                        .services()
+                        .iter()
+                        .any(|service| service["metadata"]["name"] == name)
+                };
                 let cluster = world.clusters.iter_mut().find(leads)?;
-                let answer = cluster.patch_service(name, &body(), request.query("dryRun").is_some());
-                let refused = || Answer::error(422, "the server rejected our request due to an error in our request");
+                let answer =
+                    cluster.patch_service(name, &body(), request.query("dryRun").is_some());
+                let refused = || {
+                    Answer::error(
+                        422,
+                        "the server rejected our request due to an error in our request",
+                    )
+                };
                 Some(answer.map_or_else(refused, Answer::Json))
             }
             ("patch", "statefulsets", Some(name)) => {
@@ -347,54 +443,101 @@ impl Shared {
                     cluster.controller.deletes_claims,
                     cluster.controller.generation,
                 );
-                let template = (cluster.image.clone(), cluster.partition, cluster.rolling.clone());
+                let template = (
+                    cluster.image.clone(),
+                    cluster.partition,
+                    cluster.rolling.clone(),
+                );
                 if cluster.patch(&body()).is_none() {
-                    return Some(Answer::error(422, "the server rejected our request due to an error in our request"));
+                    return Some(Answer::error(
+                        422,
+                        "the server rejected our request due to an error in our request",
+                    ));
                 }
                 let object = cluster.stateful_set();
                 if request.query("dryRun").is_some() {
                     let controller = &mut cluster.controller;
-                    (cluster.replicas, controller.start, controller.deletes_claims, controller.generation) = old;
+                    (
+                        cluster.replicas,
+                        controller.start,
+                        controller.deletes_claims,
+                        controller.generation,
+                    ) = old;
                     (cluster.image, cluster.partition, cluster.rolling) = template;
                 }
                 Some(Answer::Json(object))
             }
             ("create", "persistentvolumeclaims", None) => {
                 let object = body();
-                let set = object["metadata"]["labels"]["app"].as_str().unwrap().to_owned();
+                let set = object["metadata"]["labels"]["app"]
+                    .as_str()
+                    .unwrap()
+                    .to_owned();
                 Some(world.cluster(&set).make_claim(&object, request))
             }
-            ("create", "pods", None) if request.query("dryRun").is_none() => Some(create(world, &namespace, body())),
+            ("create", "pods", None) if request.query("dryRun").is_none() => {
+                Some(create(world, &namespace, body()))
+            }
             ("delete", "persistentvolumeclaims", Some(name)) => {
-                let claim = world.clusters.iter().flat_map(Cluster::claims).find(|claim| claim["metadata"]["name"] == name)?;
-                assert_eq!(body()["preconditions"]["uid"], claim["metadata"]["uid"], "a claim is deleted by its uid");
+                let claim = world
+                    .clusters
+                    .iter()
+                    .flat_map(Cluster::claims)
+                    .find(|claim| claim["metadata"]["name"] == name)?;
+                assert_eq!(
+                    body()["preconditions"]["uid"],
+                    claim["metadata"]["uid"],
+                    "a claim is deleted by its uid"
+                );
                 if is_dry(request) {
                     return Some(Answer::Json(claim));
                 }
                 for cluster in &mut world.clusters {
-                    cluster.volumes.others.retain(|other| other["metadata"]["name"] != name);
+                    cluster
+                        .volumes
+                        .others
+                        .retain(|other| other["metadata"]["name"] != name);
                 }
-                let Some((set, ordinal)) = name.strip_prefix("data-").and_then(|name| name.rsplit_once('-')) else {
+                let Some((set, ordinal)) = name
+                    .strip_prefix("data-")
+                    .and_then(|name| name.rsplit_once('-'))
+                else {
                     return Some(Answer::Json(claim));
                 };
                 super::volumes::delete(world.cluster(set), name, ordinal.parse().unwrap());
                 Some(Answer::Json(claim))
             }
             ("create", "pods/eviction", Some(name)) => {
-                let allowed =
-                    world.clusters.iter().any(|cluster| name.starts_with(&cluster.name) && cluster.disruptions_allowed > 0);
+                let allowed = world.clusters.iter().any(|cluster| {
+                    name.starts_with(&cluster.name) && cluster.disruptions_allowed > 0
+                });
                 if !allowed {
                     world.held_back += u32::from(request.query("dryRun").is_none());
-                    return Some(Answer::error(429, "Cannot evict pod as it would violate the pod's disruption budget."));
+                    return Some(Answer::error(
+                        429,
+                        "Cannot evict pod as it would violate the pod's disruption budget.",
+                    ));
                 }
                 let options = body()["deleteOptions"].clone();
-                Some(delete(world, name, &options, request.query("dryRun") == Some("All")))
+                Some(delete(
+                    world,
+                    name,
+                    &options,
+                    request.query("dryRun") == Some("All"),
+                ))
             }
             ("patch", "pods", Some(name)) => {
-                let cluster =
-                    world.clusters.iter_mut().find(|cluster| cluster.members.keys().any(|it| cluster.pod(*it) == name))?;
+                let cluster = world
+                    .clusters
+                    .iter_mut()
+                    .find(|cluster| cluster.members.keys().any(|it| cluster.pod(*it) == name))?;
                 let answer = cluster.patch_pod(name, &body(), request.query("dryRun").is_some());
-                let refused = || Answer::error(422, "the server rejected our request due to an error in our request");
+                let refused = || {
+                    Answer::error(
+                        422,
+                        "the server rejected our request due to an error in our request",
+                    )
+                };
                 Some(answer.map_or_else(refused, Answer::Json))
             }
             ("delete", "pods", Some(name)) => Some(delete(world, name, &body(), is_dry(request))),
@@ -406,10 +549,13 @@ impl Shared {
             ("get", "pods/exec", Some(name)) => {
                 let (set, ordinal) = world.clusters.iter().find_map(|cluster| {
                     let bootstrap_node = cluster.controller.bootstrap_node.as_ref()?;
-                    (bootstrap_node.object["metadata"]["name"] == name).then(|| (cluster.name.clone(), bootstrap_node.ordinal))
+                    (bootstrap_node.object["metadata"]["name"] == name)
+                        .then(|| (cluster.name.clone(), bootstrap_node.ordinal))
                 })?;
                 let shared = self.clone();
-                Some(Answer::exec(move |exec| shared.run(exec, set, ordinal, ExecState::Answers)))
+                Some(Answer::exec(move |exec| {
+                    shared.run(exec, set, ordinal, ExecState::Answers)
+                }))
             }
             _ => None,
         }
@@ -418,50 +564,84 @@ impl Shared {
 
 fn create(world: &mut World, namespace: &str, mut object: Value) -> Answer {
     let name = object["metadata"]["name"].as_str().unwrap().to_owned();
-    let set =
-        object["metadata"]["labels"]["kubectl-mariadb/bootstrap"].as_str().expect("no other bare pod is created").to_owned();
+    let set = object["metadata"]["labels"]["kubectl-mariadb/bootstrap"]
+        .as_str()
+        .expect("no other bare pod is created")
+        .to_owned();
     let cluster = world.cluster(&set);
     if cluster.bootstrap_node().is_some() {
         return Answer::error(409, format!("pods \"{name}\" already exists"));
     }
-    let ordinal: u32 = object["spec"]["hostname"].as_str().unwrap().rsplit('-').next().unwrap().parse().unwrap();
-    assert!(!cluster.wants(ordinal), "the set would start a second server on that volume");
+    let ordinal: u32 = object["spec"]["hostname"]
+        .as_str()
+        .unwrap()
+        .rsplit('-')
+        .next()
+        .unwrap()
+        .parse()
+        .unwrap();
+    assert!(
+        !cluster.wants(ordinal),
+        "the set would start a second server on that volume"
+    );
     object["metadata"]["namespace"] = json!(namespace);
     object["metadata"]["creationTimestamp"] = json!("2026-01-02T04:00:00Z");
     object["metadata"]["uid"] = json!(format!("uid-{name}"));
     cluster.controller.bootstrap_node_fails |= cluster.fails_to_bootstrap(&object);
-    cluster.controller.bootstrap_node = Some(BootstrapNode { ordinal, object: object.clone(), state: State::Starting });
+    cluster.controller.bootstrap_node = Some(BootstrapNode {
+        ordinal,
+        object: object.clone(),
+        state: State::Starting,
+    });
     Answer::Json(object)
 }
 
 /// Whether it is a dry run; requested twice, because a proxy may drop the body of a DELETE.
 fn is_dry(request: &Request) -> bool {
     let body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
-    let (said, dry) = (body["dryRun"] == json!(["All"]), request.query("dryRun") == Some("All"));
+    let (said, dry) = (
+        body["dryRun"] == json!(["All"]),
+        request.query("dryRun") == Some("All"),
+    );
     assert_eq!(said, dry, "the body and the query of a DELETE must agree");
     dry
 }
 
 fn delete(world: &mut World, name: &str, options: &Value, dry_run: bool) -> Answer {
     let member = world.clusters.iter_mut().find_map(|cluster| {
-        let ordinal = cluster.members.keys().copied().find(|ordinal| cluster.pod(*ordinal) == name)?;
+        let ordinal = cluster
+            .members
+            .keys()
+            .copied()
+            .find(|ordinal| cluster.pod(*ordinal) == name)?;
         Some((cluster, ordinal))
     });
     if let Some((cluster, ordinal)) = member {
         let Some(pod) = cluster.pod_object(ordinal) else {
             return Answer::error(404, format!("pods \"{name}\" not found"));
         };
-        assert_eq!(options["preconditions"]["uid"], pod["metadata"]["uid"], "a pod is deleted by its uid");
+        assert_eq!(
+            options["preconditions"]["uid"], pod["metadata"]["uid"],
+            "a pod is deleted by its uid"
+        );
         if !dry_run {
             cluster.controller.leaving.insert(ordinal);
         }
         return Answer::Json(pod);
     }
-    let mut bootstrap_nodes = world.clusters.iter_mut().filter_map(|cluster| cluster.controller.bootstrap_node.as_mut());
-    let Some(bootstrap_node) = bootstrap_nodes.find(|bootstrap_node| bootstrap_node.object["metadata"]["name"] == name) else {
+    let mut bootstrap_nodes = world
+        .clusters
+        .iter_mut()
+        .filter_map(|cluster| cluster.controller.bootstrap_node.as_mut());
+    let Some(bootstrap_node) =
+        bootstrap_nodes.find(|bootstrap_node| bootstrap_node.object["metadata"]["name"] == name)
+    else {
         return Answer::error(404, format!("pods \"{name}\" not found"));
     };
-    assert_eq!(options["preconditions"]["uid"], bootstrap_node.object["metadata"]["uid"], "a pod is deleted by its uid");
+    assert_eq!(
+        options["preconditions"]["uid"], bootstrap_node.object["metadata"]["uid"],
+        "a pod is deleted by its uid"
+    );
     bootstrap_node.state = State::Leaving;
     Answer::Json(bootstrap_node.object.clone())
 }

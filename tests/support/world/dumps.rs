@@ -24,7 +24,11 @@ pub enum Fate {
 
 impl Default for Databases {
     fn default() -> Self {
-        Self { hold: "all rows".to_owned(), fate: Fate::Whole, is_full: false }
+        Self {
+            hold: "all rows".to_owned(),
+            fate: Fate::Whole,
+            is_full: false,
+        }
     }
 }
 
@@ -40,11 +44,17 @@ impl Shared {
         if script.iter().any(|line| line.starts_with("to='TCP4:")) {
             let size = hold.len();
             self.lock().backups.sent = Some(hold);
-            let said = format!("gtid_slave_pos='0-100-7'\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n");
+            let said = format!(
+                "gtid_slave_pos='0-100-7'\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n"
+            );
             exec.stdout(said + "kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }
-        let sent = if fate == Fate::Whole { &hold } else { &hold[..3] };
+        let sent = if fate == Fate::Whole {
+            &hold
+        } else {
+            &hold[..3]
+        };
         exec.stdout(sent).await;
         if fate == Fate::Fails {
             exec.stderr("mariadb-dump: Error 2013: Lost connection to server during query\nmariadb-dump did not finish\n").await;
@@ -56,29 +66,51 @@ impl Shared {
         ))
         .await;
         if fate == Fate::Whole {
-            assert_eq!(exec.line().await.as_deref(), Some("received"), "the end could be lost");
+            assert_eq!(
+                exec.line().await.as_deref(),
+                Some("received"),
+                "the end could be lost"
+            );
         }
         exec.exit(0).await;
     }
 
     /// The last transaction of a server, which wrote it after `since`. A log that was purged has none.
     pub(super) async fn errant(self, mut exec: Exec, cluster: &str, ordinal: u32, since: &str) {
-        let last = self.lock().cluster(cluster).as_replication().variables(ordinal)["gtid_binlog_pos"].clone();
-        assert_eq!(last.rsplit_once('-').unwrap().0, since.rsplit_once('-').unwrap().0);
-        let is_purged = std::mem::take(&mut self.lock().cluster(cluster).databases.fate) == Fate::Fails;
+        let last = self
+            .lock()
+            .cluster(cluster)
+            .as_replication()
+            .variables(ordinal)["gtid_binlog_pos"]
+            .clone();
+        assert_eq!(
+            last.rsplit_once('-').unwrap().0,
+            since.rsplit_once('-').unwrap().0
+        );
+        let is_purged =
+            std::mem::take(&mut self.lock().cluster(cluster).databases.fate) == Fate::Fails;
         let text = if is_purged {
             "DELIMITER ;\n".to_owned()
         } else {
             format!("#260102  3:59:01 server id 1  end_log_pos 99 \tGTID {last} trans\n")
         };
         exec.stdout(&text).await;
-        exec.stderr(format!("kubectl-mariadb: sent {}\n", text.len())).await;
+        exec.stderr(format!("kubectl-mariadb: sent {}\n", text.len()))
+            .await;
         exec.line().await;
         exec.exit(0).await;
     }
 
     pub(super) async fn load(self, mut exec: Exec, cluster: String, script: Vec<String>) {
-        let size = script.iter().find_map(|line| line.strip_prefix("size='")?.strip_suffix('\'')?.parse::<usize>().ok()).unwrap();
+        let size = script
+            .iter()
+            .find_map(|line| {
+                line.strip_prefix("size='")?
+                    .strip_suffix('\'')?
+                    .parse::<usize>()
+                    .ok()
+            })
+            .unwrap();
         let mut text = Vec::new();
         while text.len() < size {
             text.extend(exec.rest().await.expect("the whole dump"));
@@ -86,9 +118,16 @@ impl Shared {
         let is_full = {
             let mut world = self.lock();
             let cluster = world.cluster(&cluster);
-            assert!(cluster.as_replication().takes_no_writes(), "clients could write");
+            assert!(
+                cluster.as_replication().takes_no_writes(),
+                "clients could write"
+            );
             let is_full = std::mem::take(&mut cluster.databases.is_full);
-            cluster.databases.hold = if is_full { "a part".to_owned() } else { String::from_utf8(text).unwrap() };
+            cluster.databases.hold = if is_full {
+                "a part".to_owned()
+            } else {
+                String::from_utf8(text).unwrap()
+            };
             is_full
         };
         if is_full {

@@ -10,15 +10,33 @@ use super::{Asked, ExecState, Member, Pod, Shared, World, client, sample};
 impl Shared {
     pub(super) fn exec(&self, world: &World, asked: &Asked) -> Answer {
         let pod = asked.name.clone().unwrap_or_default();
-        let place =
-            world.clusters.iter().filter(|cluster| Some(&cluster.namespace) == asked.namespace.as_ref()).find_map(|cluster| {
-                let ordinal = cluster.members.keys().find(|ordinal| cluster.pod(**ordinal) == pod)?;
+        let place = world
+            .clusters
+            .iter()
+            .filter(|cluster| Some(&cluster.namespace) == asked.namespace.as_ref())
+            .find_map(|cluster| {
+                let ordinal = cluster
+                    .members
+                    .keys()
+                    .find(|ordinal| cluster.pod(**ordinal) == pod)?;
                 Some((cluster.name.clone(), *ordinal, &cluster.members[ordinal]))
             });
         match place {
-            Some((_, _, Member { pod: Pod::Absent, .. })) | None => Answer::error(404, format!("pods \"{pod}\" not found")),
-            Some((_, _, member)) if !matches!(member.pod, Pod::Running { .. }) || member.exec == ExecState::Missing => {
-                Answer::exec(|exec| exec.fail("unable to upgrade connection: container not found (\"mariadb\")"))
+            Some((
+                _,
+                _,
+                Member {
+                    pod: Pod::Absent, ..
+                },
+            ))
+            | None => Answer::error(404, format!("pods \"{pod}\" not found")),
+            Some((_, _, member))
+                if !matches!(member.pod, Pod::Running { .. })
+                    || member.exec == ExecState::Missing =>
+            {
+                Answer::exec(|exec| {
+                    exec.fail("unable to upgrade connection: container not found (\"mariadb\")")
+                })
             }
             Some((cluster, ordinal, member)) => {
                 let (world, state) = (self.clone(), member.exec);
@@ -36,7 +54,10 @@ impl Shared {
             }
             script.push(line);
         }
-        let given = script.iter().find_map(|line| line.strip_prefix("given='")?.strip_suffix('\'')).unwrap_or_default();
+        let given = script
+            .iter()
+            .find_map(|line| line.strip_prefix("given='")?.strip_suffix('\''))
+            .unwrap_or_default();
         let sample = || {
             self.0.samples.fetch_add(1, Ordering::SeqCst);
             sample::of(self.peek().cluster(&cluster), ordinal, given)
@@ -49,7 +70,11 @@ impl Shared {
                 let whole = sample();
                 exec.stdout(&whole[..whole.len() / 2]).await;
                 tokio::time::sleep(Duration::from_millis(20)).await;
-                return if state == ExecState::Breaks { exec.reset() } else { exec.close().await };
+                return if state == ExecState::Breaks {
+                    exec.reset()
+                } else {
+                    exec.close().await
+                };
             }
         }
         // Nearly every exec is one, so it comes before all searches through the script.
@@ -58,7 +83,10 @@ impl Shared {
             exec.stdout(text).await;
             return exec.exit(0).await;
         }
-        if let Some(call) = script.last().filter(|line| *line == "accounts" || line.starts_with("sync -f")) {
+        if let Some(call) = script
+            .last()
+            .filter(|line| *line == "accounts" || line.starts_with("sync -f"))
+        {
             self.lock().backups.sent = (call == "accounts").then(String::new);
             exec.stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
@@ -66,7 +94,10 @@ impl Shared {
         if script.last().is_some_and(|line| line == "replay") {
             return self.replay(exec, script).await;
         }
-        if script.last().is_some_and(|line| line.starts_with("dump ") || line == "copy") {
+        if script
+            .last()
+            .is_some_and(|line| line.starts_with("dump ") || line == "copy")
+        {
             return self.dump(exec, cluster, script).await;
         }
         if let Some(since) = script.last().and_then(|line| line.strip_prefix("errant ")) {
@@ -92,15 +123,24 @@ impl Shared {
             exec.stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }
-        if script.iter().any(|line| line.contains("safe_to_bootstrap")) && script.iter().any(|line| line.starts_with("done=")) {
-            self.lock().cluster(&cluster).as_galera().mark_unsafe(ordinal);
+        if script.iter().any(|line| line.contains("safe_to_bootstrap"))
+            && script.iter().any(|line| line.starts_with("done="))
+        {
+            self.lock()
+                .cluster(&cluster)
+                .as_galera()
+                .mark_unsafe(ordinal);
             exec.stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }
         if script.last().is_some_and(|line| line == "sst_account") {
             let rejects = self.peek().cluster(&cluster).rejects_sst_account;
             let error = "ERROR 1045 (28000): Access denied for user 'sst'@'localhost' (using password: YES)\n";
-            exec.stdout(format!("{}kubectl-mariadb: done\n", if rejects { error } else { "" })).await;
+            exec.stdout(format!(
+                "{}kubectl-mariadb: done\n",
+                if rejects { error } else { "" }
+            ))
+            .await;
             return exec.exit(0).await;
         }
         let (mut changed, cuts) = (self.changes(), self.peek().cuts);

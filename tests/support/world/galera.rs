@@ -62,7 +62,16 @@ fn made_up(kind: u32, number: u32) -> Uuid {
         kind,
         0xe4f6,
         0x11f1,
-        &[0xad, 0x8a, 0, 0, (number >> 24) as u8, (number >> 16) as u8, (number >> 8) as u8, number as u8],
+        &[
+            0xad,
+            0x8a,
+            0,
+            0,
+            (number >> 24) as u8,
+            (number >> 16) as u8,
+            (number >> 8) as u8,
+            number as u8,
+        ],
     )
 }
 
@@ -70,8 +79,12 @@ impl Galera {
     /// All members running, in one Primary component at seqno 10.
     pub fn healthy(cluster_name: &str, ordinals: impl IntoIterator<Item = u32>) -> Self {
         let history = made_up(0x2ec8_12f1, 1);
-        let mut galera =
-            Self { cluster_name: cluster_name.to_owned(), members: BTreeMap::new(), incarnations: 0, reunites: false };
+        let mut galera = Self {
+            cluster_name: cluster_name.to_owned(),
+            members: BTreeMap::new(),
+            incarnations: 0,
+            reunites: false,
+        };
         let all: BTreeSet<u32> = ordinals.into_iter().collect();
         for ordinal in &all {
             let gcomm = galera.next_gcomm();
@@ -85,7 +98,11 @@ impl Galera {
                     seqno: 9,
                     view: View::default(),
                     table: BTreeMap::new(),
-                    grastate: Grastate { history, seqno: None, safe: false },
+                    grastate: Grastate {
+                        history,
+                        seqno: None,
+                        safe: false,
+                    },
                     gvwstate: true,
                     forms_alone: false,
                     marked: false,
@@ -116,7 +133,11 @@ impl Galera {
             seqno: 0,
             view: View::default(),
             table: BTreeMap::new(),
-            grastate: Grastate { history, seqno: None, safe: false },
+            grastate: Grastate {
+                history,
+                seqno: None,
+                safe: false,
+            },
             gvwstate: false,
             forms_alone: false,
             marked: true,
@@ -128,7 +149,9 @@ impl Galera {
     }
 
     fn node(&mut self, ordinal: u32) -> &mut Node {
-        self.members.get_mut(&ordinal).expect("a member of this cluster")
+        self.members
+            .get_mut(&ordinal)
+            .expect("a member of this cluster")
     }
 
     pub fn runs(&self, ordinal: u32) -> bool {
@@ -152,7 +175,11 @@ impl Galera {
     pub fn stop(&mut self, ordinal: u32) {
         let node = self.node(ordinal);
         let last = node.view.primary && node.view.members.len() == 1;
-        node.grastate = Grastate { history: node.history, seqno: Some(node.seqno), safe: last };
+        node.grastate = Grastate {
+            history: node.history,
+            seqno: Some(node.seqno),
+            safe: last,
+        };
         node.gvwstate = false;
         node.running = false;
         self.reform(&BTreeSet::from([ordinal]));
@@ -182,8 +209,16 @@ impl Galera {
         if node.side >= 1000 {
             node.side = 0;
         }
-        node.view = View { primary: false, conf_id: 0, members: BTreeSet::from([ordinal]) };
-        node.grastate = Grastate { history: node.history, seqno: None, safe: false };
+        node.view = View {
+            primary: false,
+            conf_id: 0,
+            members: BTreeSet::from([ordinal]),
+        };
+        node.grastate = Grastate {
+            history: node.history,
+            seqno: None,
+            safe: false,
+        };
         node.gvwstate = true;
         self.reform(&BTreeSet::new());
     }
@@ -194,7 +229,11 @@ impl Galera {
         let gcomm = self.next_gcomm();
         let node = self.node(ordinal);
         let safe = node.grastate.safe;
-        node.grastate = Grastate { history: node.history, seqno: None, safe: false };
+        node.grastate = Grastate {
+            history: node.history,
+            seqno: None,
+            safe: false,
+        };
         if !safe || !keeps_running {
             return;
         }
@@ -214,7 +253,11 @@ impl Galera {
 
     /// The sets of members that are Primary now.
     pub fn primaries(&self) -> BTreeSet<BTreeSet<u32>> {
-        self.members.values().filter(|node| node.running && node.view.primary).map(|node| node.view.members.clone()).collect()
+        self.members
+            .values()
+            .filter(|node| node.running && node.view.primary)
+            .map(|node| node.view.members.clone())
+            .collect()
     }
 
     /// Partitions the network between these groups; a member that is in none stays where it is.
@@ -245,7 +288,10 @@ impl Galera {
     /// Transactions on one member, replicated to its component.
     pub fn write(&mut self, ordinal: u32, transactions: u64) {
         let view = self.members[&ordinal].view.clone();
-        assert!(view.primary, "a member outside of a Primary component takes no writes");
+        assert!(
+            view.primary,
+            "a member outside of a Primary component takes no writes"
+        );
         for member in view.members {
             self.node(member).seqno += transactions;
         }
@@ -253,7 +299,9 @@ impl Galera {
 
     /// Sets a status variable of one member, for moments that do not come from events.
     pub fn force(&mut self, ordinal: u32, variable: &str, value: &str) {
-        self.node(ordinal).forced.insert(variable.to_owned(), value.to_owned());
+        self.node(ordinal)
+            .forced
+            .insert(variable.to_owned(), value.to_owned());
     }
 
     /// A running server that left its group for good.
@@ -286,8 +334,12 @@ impl Galera {
     fn reform(&mut self, leaving: &BTreeSet<u32>) {
         let sides: BTreeSet<u32> = self.members.values().map(|node| node.side).collect();
         for side in sides {
-            let here: BTreeSet<u32> =
-                self.members.iter().filter(|(_, node)| node.running && node.side == side).map(|(ordinal, _)| *ordinal).collect();
+            let here: BTreeSet<u32> = self
+                .members
+                .iter()
+                .filter(|(_, node)| node.running && node.side == side)
+                .map(|(ordinal, _)| *ordinal)
+                .collect();
             self.reform_side(&here, leaving);
         }
     }
@@ -331,16 +383,28 @@ impl Galera {
 
     /// Whether all of the last Primary view of one of them are here.
     fn are_all(&self, here: &BTreeSet<u32>) -> bool {
-        here.iter().any(|ordinal| self.members[ordinal].table.keys().all(|member| here.contains(member)))
+        here.iter().any(|ordinal| {
+            self.members[ordinal]
+                .table
+                .keys()
+                .all(|member| here.contains(member))
+        })
     }
 
     fn highest_conf_id(&self, members: &BTreeSet<u32>) -> u64 {
-        members.iter().map(|ordinal| self.members[ordinal].view.conf_id).max().unwrap_or(0)
+        members
+            .iter()
+            .map(|ordinal| self.members[ordinal].view.conf_id)
+            .max()
+            .unwrap_or(0)
     }
 
     /// Joiners get the state of the members that were there, and lose their forced values.
     fn transfer(&mut self, survivors: &BTreeSet<u32>, here: &BTreeSet<u32>) {
-        let donor = survivors.iter().find(|ordinal| here.contains(ordinal)).expect("a majority is here");
+        let donor = survivors
+            .iter()
+            .find(|ordinal| here.contains(ordinal))
+            .expect("a majority is here");
         let (history, seqno) = (self.members[donor].history, self.members[donor].seqno);
         for newcomer in here.difference(survivors) {
             let node = self.node(*newcomer);
@@ -355,11 +419,22 @@ impl Galera {
 
     /// A Primary view, which takes a number of its own in the history.
     fn install(&mut self, members: &BTreeSet<u32>, conf_id: u64) {
-        let table: BTreeMap<u32, (Uuid, Uuid)> =
-            members.iter().map(|ordinal| (*ordinal, (self.members[ordinal].gcomm, self.members[ordinal].history))).collect();
+        let table: BTreeMap<u32, (Uuid, Uuid)> = members
+            .iter()
+            .map(|ordinal| {
+                (
+                    *ordinal,
+                    (self.members[ordinal].gcomm, self.members[ordinal].history),
+                )
+            })
+            .collect();
         for ordinal in members {
             let node = self.node(*ordinal);
-            node.view = View { primary: true, conf_id, members: members.clone() };
+            node.view = View {
+                primary: true,
+                conf_id,
+                members: members.clone(),
+            };
             node.seqno += u64::from(!node.history.is_nil());
             // Written while it runs: the only member of the cluster may start it again, however it ends.
             node.grastate.safe = members.len() == 1;
@@ -368,7 +443,11 @@ impl Galera {
     }
 
     /// `SHOW GLOBAL STATUS LIKE 'wsrep%'`, on the base of a recorded healthy member.
-    pub fn status(&self, ordinal: u32, address: impl Fn(u32) -> String) -> BTreeMap<String, String> {
+    pub fn status(
+        &self,
+        ordinal: u32,
+        address: impl Fn(u32) -> String,
+    ) -> BTreeMap<String, String> {
         let recorded = include_str!("../../fixtures/galera-11.8/healthy-n1-status.tsv");
         let mut status: BTreeMap<String, String> = recorded
             .lines()
@@ -377,17 +456,36 @@ impl Galera {
             .collect();
         let node = &self.members[&ordinal];
         let view = &node.view;
-        let primary = |yes: &str, no: &str| if view.primary { yes.to_owned() } else { no.to_owned() };
+        let primary = |yes: &str, no: &str| {
+            if view.primary {
+                yes.to_owned()
+            } else {
+                no.to_owned()
+            }
+        };
         let addresses: Vec<String> = view.members.iter().map(|member| address(*member)).collect();
         let history = node.history.to_string();
-        let local_history = if node.history.is_nil() { String::new() } else { history.clone() };
+        let local_history = if node.history.is_nil() {
+            String::new()
+        } else {
+            history.clone()
+        };
         let new = [
             ("wsrep_cluster_status", primary("Primary", "non-Primary")),
             ("wsrep_local_state", primary("4", "0")),
-            ("wsrep_local_state_comment", primary("Synced", "Initialized")),
+            (
+                "wsrep_local_state_comment",
+                primary("Synced", "Initialized"),
+            ),
             ("wsrep_ready", primary("ON", "OFF")),
-            ("wsrep_cluster_conf_id", primary(&view.conf_id.to_string(), &u64::MAX.to_string())),
-            ("wsrep_cluster_weight", primary(&view.members.len().to_string(), "0")),
+            (
+                "wsrep_cluster_conf_id",
+                primary(&view.conf_id.to_string(), &u64::MAX.to_string()),
+            ),
+            (
+                "wsrep_cluster_weight",
+                primary(&view.members.len().to_string(), "0"),
+            ),
             ("wsrep_cluster_size", view.members.len().to_string()),
             ("wsrep_incoming_addresses", addresses.join(",")),
             ("wsrep_cluster_state_uuid", history),
@@ -396,14 +494,21 @@ impl Galera {
             ("wsrep_local_cached_downto", "1".to_owned()),
             ("wsrep_gcomm_uuid", node.gcomm.to_string()),
         ];
-        status.extend(new.into_iter().map(|(name, value)| (name.to_owned(), value)));
+        status.extend(
+            new.into_iter()
+                .map(|(name, value)| (name.to_owned(), value)),
+        );
         status.extend(node.forced.clone());
         status
     }
 
     /// Rows of `mysql.wsrep_cluster_members`: member, its uuid, the cluster's.
     pub fn table(&self, ordinal: u32) -> Vec<(u32, Uuid, Uuid)> {
-        self.members[&ordinal].table.iter().map(|(member, (gcomm, history))| (*member, *gcomm, *history)).collect()
+        self.members[&ordinal]
+            .table
+            .iter()
+            .map(|(member, (gcomm, history))| (*member, *gcomm, *history))
+            .collect()
     }
 
     /// The result of position recovery.
@@ -417,7 +522,11 @@ impl Galera {
         let history = made_up(0x650a_de90, 2);
         let node = self.node(ordinal);
         (node.history, node.seqno) = (history, seqno);
-        node.grastate = Grastate { history, seqno: Some(seqno), safe: false };
+        node.grastate = Grastate {
+            history,
+            seqno: Some(seqno),
+            safe: false,
+        };
         node.gvwstate = false;
     }
 
@@ -444,9 +553,15 @@ impl Galera {
     pub fn grastate(&self, ordinal: u32) -> String {
         if self.members[&ordinal].marked {
             let nil = Uuid::nil();
-            return format!("# GALERA saved state\nversion: 2.1\nuuid:    {nil}\nseqno:   -1\nsafe_to_bootstrap: 0\n");
+            return format!(
+                "# GALERA saved state\nversion: 2.1\nuuid:    {nil}\nseqno:   -1\nsafe_to_bootstrap: 0\n"
+            );
         }
-        let Grastate { history, seqno, safe } = &self.members[&ordinal].grastate;
+        let Grastate {
+            history,
+            seqno,
+            safe,
+        } = &self.members[&ordinal].grastate;
         let seqno = seqno.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
         format!(
             "# GALERA saved state\nversion: 2.1\nuuid:    {history}\nseqno:   {seqno}\nsafe_to_bootstrap: {}\n",
@@ -456,26 +571,46 @@ impl Galera {
 
     /// Replaces the file of a member that does not run.
     pub fn put_grastate(&mut self, ordinal: u32, text: &str) {
-        let said =
-            |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).expect("a line of that key").trim().to_owned();
+        let said = |key: &str| {
+            text.lines()
+                .find_map(|line| line.strip_prefix(key))
+                .expect("a line of that key")
+                .trim()
+                .to_owned()
+        };
         let node = self.node(ordinal);
         assert!(!node.running, "nothing is written beside a server");
-        let (history, safe) = (said("uuid:").parse().expect("a UUID"), said("safe_to_bootstrap:") == "1");
-        node.grastate = Grastate { history, seqno: said("seqno:").parse().ok(), safe };
+        let (history, safe) = (
+            said("uuid:").parse().expect("a UUID"),
+            said("safe_to_bootstrap:") == "1",
+        );
+        node.grastate = Grastate {
+            history,
+            seqno: said("seqno:").parse().ok(),
+            safe,
+        };
     }
 
     /// Other files replace those of a member.
     pub fn replace(&mut self, ordinal: u32, grastate: &str) {
         self.put_grastate(ordinal, grastate);
         let node = self.node(ordinal);
-        (node.history, node.gvwstate, node.marked) = (node.grastate.history, false, node.grastate.history.is_nil());
+        (node.history, node.gvwstate, node.marked) =
+            (node.grastate.history, false, node.grastate.history.is_nil());
     }
 
     pub fn gvwstate(&self, ordinal: u32) -> Option<String> {
         let node = &self.members[&ordinal];
         let (view, number) = (node.table.values().next()?.0, node.view.conf_id);
-        let members: String = node.table.values().map(|(gcomm, _)| format!("member: {gcomm} 0\n")).collect();
-        let text = format!("my_uuid: {}\n#vwbeg\nview_id: 3 {view} {number}\nbootstrap: 0\n{members}#vwend\n", node.gcomm);
+        let members: String = node
+            .table
+            .values()
+            .map(|(gcomm, _)| format!("member: {gcomm} 0\n"))
+            .collect();
+        let text = format!(
+            "my_uuid: {}\n#vwbeg\nview_id: 3 {view} {number}\nbootstrap: 0\n{members}#vwend\n",
+            node.gcomm
+        );
         (node.gvwstate && !node.marked).then_some(text)
     }
 }

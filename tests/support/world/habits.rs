@@ -22,10 +22,19 @@ impl Cluster {
     /// A set with one of the combinations of habits, whose controller acts.
     pub fn with_habits(number: u64) -> Self {
         let shape = Shape::mix(number, Version::V11_8);
-        let Source::Mix(mix) = shape.source else { unreachable!("it was made of one") };
+        let Source::Mix(mix) = shape.source else {
+            unreachable!("it was made of one")
+        };
         let secret = || "secret".to_owned();
-        let objects = shape.objects(&Secrets { root: secret(), writer: secret(), replication: secret() });
-        let set = objects.into_iter().find(|object| object["kind"] == "StatefulSet").expect("a set");
+        let objects = shape.objects(&Secrets {
+            root: secret(),
+            writer: secret(),
+            replication: secret(),
+        });
+        let set = objects
+            .into_iter()
+            .find(|object| object["kind"] == "StatefulSet")
+            .expect("a set");
         let cluster = match shape.kind {
             Kind::Galera => Self::galera("shop", "db", shape.members),
             _ => Self::replication("shop", "db", shape.members),
@@ -35,20 +44,32 @@ impl Cluster {
         if mix.program == Program::Deaf {
             cluster.rolling.outstay = (0..10).collect();
         }
-        cluster.members.values_mut().for_each(|member| member.has_claim = !mix.loses_data());
+        cluster
+            .members
+            .values_mut()
+            .for_each(|member| member.has_claim = !mix.loses_data());
         cluster.controller.prunes = mix.loses_data();
         let (kind, datadir) = (shape.kind, shape.layout().datadir);
-        cluster.habits = Some(Habits { mix, kind, written: set["spec"].clone(), datadir });
+        cluster.habits = Some(Habits {
+            mix,
+            kind,
+            written: set["spec"].clone(),
+            datadir,
+        });
         cluster
     }
 
     pub(super) fn datadir(&self) -> &'static str {
-        self.habits.as_ref().map_or("/var/lib/mysql", |habits| habits.datadir)
+        self.habits
+            .as_ref()
+            .map_or("/var/lib/mysql", |habits| habits.datadir)
     }
 
     /// The pod template and the claim templates in the place of the usual ones.
     pub(super) fn put_on_habits(&self, spec: &mut Value) {
-        let Some(Habits { written, .. }) = &self.habits else { return };
+        let Some(Habits { written, .. }) = &self.habits else {
+            return;
+        };
         spec["template"]["spec"] = written["template"]["spec"].clone();
         *server_image(spec) = json!(self.image);
         let fields = spec.as_object_mut().unwrap();
@@ -62,18 +83,27 @@ impl Cluster {
 
     /// `spec` of a pod, and the states of the containers beside the server's.
     pub(super) fn put_on_containers(&self, ordinal: u32, pod: &mut Value) {
-        let Some(Habits { written, .. }) = &self.habits else { return };
+        let Some(Habits { written, .. }) = &self.habits else {
+            return;
+        };
         let template = &written["template"]["spec"];
         let mut spec = template.clone();
         spec["nodeName"] = pod["spec"]["nodeName"].clone();
         *image_in(&mut spec) = json!(self.image_of(ordinal));
-        for claim in written["volumeClaimTemplates"].as_array().into_iter().flatten() {
+        for claim in written["volumeClaimTemplates"]
+            .as_array()
+            .into_iter()
+            .flatten()
+        {
             let name = &claim["metadata"]["name"];
             let claim = json!({ "name": name, "persistentVolumeClaim": { "claimName": format!("data-{}", self.pod(ordinal)) } });
             spec["volumes"].as_array_mut().unwrap().push(claim);
         }
         pod["spec"] = spec;
-        if pod["status"]["containerStatuses"].as_array().is_none_or(Vec::is_empty) {
+        if pod["status"]["containerStatuses"]
+            .as_array()
+            .is_none_or(Vec::is_empty)
+        {
             return;
         }
         let running = |container: &Value| {
@@ -82,11 +112,19 @@ impl Cluster {
         };
         let others = |list: &str| {
             let all = template[list].as_array().into_iter().flatten();
-            all.filter(|container| container["name"] != "mariadb").map(running).collect::<Vec<_>>()
+            all.filter(|container| container["name"] != "mariadb")
+                .map(running)
+                .collect::<Vec<_>>()
         };
-        pod["status"]["containerStatuses"].as_array_mut().unwrap().extend(others("containers"));
+        pod["status"]["containerStatuses"]
+            .as_array_mut()
+            .unwrap()
+            .extend(others("containers"));
         let mut init = others("initContainers");
-        for (status, container) in init.iter_mut().zip(template["initContainers"].as_array().into_iter().flatten()) {
+        for (status, container) in init
+            .iter_mut()
+            .zip(template["initContainers"].as_array().into_iter().flatten())
+        {
             if container["restartPolicy"] != "Always" {
                 status["state"] = json!({ "terminated": { "exitCode": 0, "reason": "Completed" } });
             }
@@ -121,37 +159,67 @@ pub(super) fn server_image(spec: &mut Value) -> &mut Value {
 }
 
 fn image_in(pod: &mut Value) -> &mut Value {
-    let containers = pod["containers"].as_array_mut().expect("a pod has containers");
-    &mut containers.iter_mut().find(|container| container["name"] == "mariadb").expect("the server's is among them")["image"]
+    let containers = pod["containers"]
+        .as_array_mut()
+        .expect("a pod has containers");
+    &mut containers
+        .iter_mut()
+        .find(|container| container["name"] == "mariadb")
+        .expect("the server's is among them")["image"]
 }
 
 /// Why a kubelet cannot start a pod: reason and message of the waiting container.
 pub(super) fn cannot_start(pod: &Value) -> Option<(&'static str, String)> {
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-    let volumes: BTreeMap<String, Value> =
-        list(&pod["volumes"]).into_iter().map(|volume| (volume["name"].as_str().unwrap().to_owned(), volume)).collect();
+    let volumes: BTreeMap<String, Value> = list(&pod["volumes"])
+        .into_iter()
+        .map(|volume| (volume["name"].as_str().unwrap().to_owned(), volume))
+        .collect();
     for container in [list(&pod["initContainers"]), list(&pod["containers"])].concat() {
-        let known: Vec<Value> = list(&container["env"]).into_iter().map(|variable| variable["name"].clone()).collect();
+        let known: Vec<Value> = list(&container["env"])
+            .into_iter()
+            .map(|variable| variable["name"].clone())
+            .collect();
         let mounts = list(&container["volumeMounts"]);
         for mount in &mounts {
             let expression = mount["subPathExpr"].as_str().unwrap_or_default();
-            let mut named = expression.split("$(").skip(1).filter_map(|rest| rest.split(')').next());
+            let mut named = expression
+                .split("$(")
+                .skip(1)
+                .filter_map(|rest| rest.split(')').next());
             if let Some(missing) = named.find(|name| !known.contains(&json!(name))) {
-                return Some(("CreateContainerConfigError", format!("failed to expand subPath: {missing} is not defined")));
+                return Some((
+                    "CreateContainerConfigError",
+                    format!("failed to expand subPath: {missing} is not defined"),
+                ));
             }
             let path = mount["mountPath"].as_str().unwrap().trim_end_matches('/');
             let within = |other: &&Value| {
                 let folder = other["mountPath"].as_str().unwrap().trim_end_matches('/');
-                path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
+                path.strip_prefix(folder)
+                    .is_some_and(|rest| rest.starts_with('/'))
             };
             // The runtime makes the place to mount at, and a volume of files from the API server takes none.
             let is_read_only = |other: &&Value| {
-                let volume = volumes.get(other["name"].as_str().unwrap()).expect("a mount has a volume");
-                ["configMap", "secret", "projected", "downwardAPI"].iter().any(|kind| !volume[*kind].is_null())
+                let volume = volumes
+                    .get(other["name"].as_str().unwrap())
+                    .expect("a mount has a volume");
+                ["configMap", "secret", "projected", "downwardAPI"]
+                    .iter()
+                    .any(|kind| !volume[*kind].is_null())
             };
-            let nearest = mounts.iter().filter(within).max_by_key(|other| other["mountPath"].as_str().unwrap().len());
+            let nearest = mounts
+                .iter()
+                .filter(within)
+                .max_by_key(|other| other["mountPath"].as_str().unwrap().len());
             if let Some(folder) = nearest.filter(is_read_only) {
-                return Some(("RunContainerError", format!("mkdir {path}: read-only file system, in {}", folder["mountPath"])));
+                return Some((
+                    "RunContainerError",
+                    format!(
+                        "mkdir {path}: read-only file system, in {}",
+                        folder["mountPath"]
+                    ),
+                ));
             }
         }
     }

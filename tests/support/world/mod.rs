@@ -112,13 +112,17 @@ impl Deref for Guard<'_> {
     type Target = World;
 
     fn deref(&self) -> &World {
-        self.world.as_ref().expect("it exists until the guard is dropped")
+        self.world
+            .as_ref()
+            .expect("it exists until the guard is dropped")
     }
 }
 
 impl DerefMut for Guard<'_> {
     fn deref_mut(&mut self) -> &mut World {
-        self.world.as_mut().expect("it exists until the guard is dropped")
+        self.world
+            .as_mut()
+            .expect("it exists until the guard is dropped")
     }
 }
 
@@ -132,30 +136,48 @@ impl Drop for Guard<'_> {
 impl World {
     /// Three ready nodes and these clusters.
     pub fn with(clusters: impl IntoIterator<Item = Cluster>) -> Shared {
-        let nodes = ["n1", "n2", "n3"].map(|name| (name.to_owned(), Node::Ready)).into();
-        let world = Mutex::new(Self { nodes, clusters: clusters.into_iter().collect(), ..Self::default() });
-        Shared(Arc::new(Inner { world, changes: tokio::sync::watch::Sender::new(100), samples: AtomicUsize::new(0) }))
+        let nodes = ["n1", "n2", "n3"]
+            .map(|name| (name.to_owned(), Node::Ready))
+            .into();
+        let world = Mutex::new(Self {
+            nodes,
+            clusters: clusters.into_iter().collect(),
+            ..Self::default()
+        });
+        Shared(Arc::new(Inner {
+            world,
+            changes: tokio::sync::watch::Sender::new(100),
+            samples: AtomicUsize::new(0),
+        }))
     }
 
     /// Sets the response of all servers to a statement.
     pub fn reply(&mut self, statement: &str, reply: client::Reply) {
-        self.replies.insert((String::new(), statement.to_owned()), reply);
+        self.replies
+            .insert((String::new(), statement.to_owned()), reply);
     }
 
     /// Sets the response of one pod to it.
     pub fn reply_of(&mut self, pod: &str, statement: &str, reply: client::Reply) {
-        self.replies.insert((pod.to_owned(), statement.to_owned()), reply);
+        self.replies
+            .insert((pod.to_owned(), statement.to_owned()), reply);
     }
 
     /// The cluster of this name.
     pub fn cluster(&mut self, name: &str) -> &mut Cluster {
-        self.clusters.iter_mut().find(|cluster| cluster.name == name).expect("a cluster of this world")
+        self.clusters
+            .iter_mut()
+            .find(|cluster| cluster.name == name)
+            .expect("a cluster of this world")
     }
 }
 
 impl Shared {
     pub fn lock(&self) -> Guard<'_> {
-        Guard { world: Some(self.0.world.lock().unwrap()), inner: &self.0 }
+        Guard {
+            world: Some(self.0.world.lock().unwrap()),
+            inner: &self.0,
+        }
     }
 
     /// For reads, and for changes that no watch shows.

@@ -51,7 +51,11 @@ impl Cluster {
     }
 
     pub fn pods(&self) -> Vec<Value> {
-        let own = self.members.keys().filter_map(|ordinal| self.pod_object(*ordinal)).chain(self.bootstrap_node());
+        let own = self
+            .members
+            .keys()
+            .filter_map(|ordinal| self.pod_object(*ordinal))
+            .chain(self.bootstrap_node());
         own.chain(self.volumes.guests(&self.namespace)).collect()
     }
 
@@ -60,26 +64,44 @@ impl Cluster {
         let (phase, state, ready, node) = match &member.pod {
             Pod::Absent => return None,
             Pod::Pending(_) => ("Pending", Value::Null, false, false),
-            _ if self.is_parked(ordinal) => {
-                ("Succeeded", json!({ "terminated": { "exitCode": 0, "reason": "Completed" } }), false, true)
-            }
-            Pod::Waiting { reason, message } => {
-                ("Running", json!({ "waiting": { "reason": reason, "message": message } }), false, true)
-            }
-            Pod::Running { .. } if self.is_killed(ordinal) => {
-                ("Running", json!({ "terminated": { "exitCode": 137, "reason": "Error" } }), false, true)
-            }
-            Pod::Running { ready } => ("Running", json!({ "running": { "startedAt": CREATED } }), *ready, true),
+            _ if self.is_parked(ordinal) => (
+                "Succeeded",
+                json!({ "terminated": { "exitCode": 0, "reason": "Completed" } }),
+                false,
+                true,
+            ),
+            Pod::Waiting { reason, message } => (
+                "Running",
+                json!({ "waiting": { "reason": reason, "message": message } }),
+                false,
+                true,
+            ),
+            Pod::Running { .. } if self.is_killed(ordinal) => (
+                "Running",
+                json!({ "terminated": { "exitCode": 137, "reason": "Error" } }),
+                false,
+                true,
+            ),
+            Pod::Running { ready } => (
+                "Running",
+                json!({ "running": { "startedAt": CREATED } }),
+                *ready,
+                true,
+            ),
         };
         let (name, image) = (self.pod(ordinal), self.image_of(ordinal));
         let uid = uid(&name, member.remade);
-        let mut conditions = vec![json!({ "type": "Ready", "status": if ready { "True" } else { "False" } })];
+        let mut conditions =
+            vec![json!({ "type": "Ready", "status": if ready { "True" } else { "False" } })];
         if let Pod::Pending(message) = &member.pod {
             conditions.push(json!({ "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message }));
         }
         let last = match &member.pod {
             // As the kubelet reports a container that waits for its next start.
-            Pod::Waiting { reason: "CrashLoopBackOff", .. } => json!({ "terminated": { "exitCode": 1, "reason": "Error" } }),
+            Pod::Waiting {
+                reason: "CrashLoopBackOff",
+                ..
+            } => json!({ "terminated": { "exitCode": 1, "reason": "Error" } }),
             _ => json!({}),
         };
         let statuses = if node {
@@ -116,7 +138,9 @@ impl Cluster {
 
     /// Its server has stopped, and its object is kept.
     fn is_parked(&self, ordinal: u32) -> bool {
-        self.seeding.parked.contains(&ordinal) && self.is_leaving(ordinal) && !self.engine.runs(ordinal)
+        self.seeding.parked.contains(&ordinal)
+            && self.is_leaving(ordinal)
+            && !self.engine.runs(ordinal)
     }
 
     fn claim(&self, ordinal: u32) -> String {
@@ -141,20 +165,34 @@ impl Cluster {
                 "spec": { "storageClassName": "standard", "volumeName": format!("pv-{name}") },
                 "status": { "phase": "Bound" },
             });
-            for (key, value) in self.seeding.made.get(ordinal).and_then(Value::as_object).into_iter().flatten() {
+            for (key, value) in self
+                .seeding
+                .made
+                .get(ordinal)
+                .and_then(Value::as_object)
+                .into_iter()
+                .flatten()
+            {
                 claim["metadata"]["annotations"][key] = value.clone();
             }
             self.volumes.tell(*ordinal, &mut claim);
             claim
         };
-        let own = self.members.iter().filter(|(_, member)| member.has_claim).map(claim);
+        let own = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.has_claim)
+            .map(claim);
         own.chain(self.volumes.others.iter().cloned()).collect()
     }
 
     /// Volumes on the disks of the nodes.
     pub fn volumes(&self) -> Vec<Value> {
-        let mut lies =
-            if self.controller.network_volumes { json!({ "csi": {} }) } else { json!({ "local": { "path": "/disk" } }) };
+        let mut lies = if self.controller.network_volumes {
+            json!({ "csi": {} })
+        } else {
+            json!({ "local": { "path": "/disk" } })
+        };
         lies["persistentVolumeReclaimPolicy"] = json!(self.volumes.reclaim);
         let volume = |ordinal: &u32| json!({ "metadata": { "name": format!("pv-{}", self.claim(*ordinal)) }, "spec": lies });
         self.members.keys().map(volume).collect()
@@ -175,13 +213,27 @@ impl Cluster {
 
     fn clients_service(&self) -> String {
         let is_operated = self.operator.as_ref().is_some_and(|operator| operator.acts);
-        format!("{}-{}", self.name, if is_operated { "primary" } else { "sql" })
+        format!(
+            "{}-{}",
+            self.name,
+            if is_operated { "primary" } else { "sql" }
+        )
     }
 
     /// Changes the pod that the Service for clients selects, by JSON-patch operations. `None`: a test does not hold.
-    pub(super) fn patch_service(&mut self, name: &str, operations: &Value, dry_run: bool) -> Option<Value> {
+    pub(super) fn patch_service(
+        &mut self,
+        name: &str,
+        operations: &Value,
+        dry_run: bool,
+    ) -> Option<Value> {
         const SELECTED: &str = "/spec/selector/statefulset.kubernetes.io~1pod-name";
-        let service = |cluster: &Self| cluster.services().into_iter().find(|service| service["metadata"]["name"] == name);
+        let service = |cluster: &Self| {
+            cluster
+                .services()
+                .into_iter()
+                .find(|service| service["metadata"]["name"] == name)
+        };
         let before = (service(self)?, self.clients);
         let mut tested = false;
         for operation in operations.as_array().unwrap() {
@@ -190,13 +242,20 @@ impl Cluster {
                 ("test", path) if before.0.pointer(path) != Some(value) => return None,
                 ("test", path) => tested |= path == SELECTED,
                 ("replace", SELECTED) => {
-                    let selected = self.members.keys().copied().find(|ordinal| *value == self.pod(*ordinal));
+                    let selected = self
+                        .members
+                        .keys()
+                        .copied()
+                        .find(|ordinal| *value == self.pod(*ordinal));
                     self.clients = Some(selected.expect("a pod of this set"));
                 }
                 other => panic!("no operation of this world: {other:?}"),
             }
         }
-        assert!(tested, "a change must test what it was made for: {operations}");
+        assert!(
+            tested,
+            "a change must test what it was made for: {operations}"
+        );
         let after = service(self);
         if dry_run {
             self.clients = before.1;
@@ -219,7 +278,10 @@ impl Cluster {
                 },
             })
         };
-        vec![service(self.name.clone(), true), service(self.clients_service(), false)]
+        vec![
+            service(self.name.clone(), true),
+            service(self.clients_service(), false),
+        ]
     }
 
     pub fn endpoint_slices(&self) -> Vec<Value> {
@@ -258,7 +320,11 @@ impl Cluster {
 }
 
 fn uid(name: &str, remade: u32) -> String {
-    if remade == 0 { format!("uid-{name}") } else { format!("uid-{name}-{remade}") }
+    if remade == 0 {
+        format!("uid-{name}")
+    } else {
+        format!("uid-{name}-{remade}")
+    }
 }
 
 impl Node {

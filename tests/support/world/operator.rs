@@ -58,8 +58,11 @@ impl Operator {
             Engine::Gtid(_) if cluster.replicas > 1 => {
                 spec["replication"] = mode;
                 let role = |ordinal| if ordinal == 0 { "Primary" } else { "Replica" };
-                status["replication"]["roles"] =
-                    cluster.members.keys().map(|ordinal| (cluster.pod(*ordinal), json!(role(*ordinal)))).collect();
+                status["replication"]["roles"] = cluster
+                    .members
+                    .keys()
+                    .map(|ordinal| (cluster.pod(*ordinal), json!(role(*ordinal))))
+                    .collect();
             }
             Engine::Gtid(_) => {}
         }
@@ -103,7 +106,8 @@ impl Operator {
 
     /// Applies JSON-patch operations to the spec; `None`: they cannot be applied.
     fn patch(&mut self, operations: &Value) -> Option<()> {
-        let mut object = json!({ "metadata": { "uid": UID, "generation": self.generation }, "spec": self.spec });
+        let mut object =
+            json!({ "metadata": { "uid": UID, "generation": self.generation }, "spec": self.spec });
         apply(&mut object, operations)?;
         self.spec = object["spec"].take();
         self.generation += 1;
@@ -176,31 +180,46 @@ impl Cluster {
         let replicas = u32::try_from(operator.spec["replicas"].as_u64().unwrap()).unwrap();
         let force = operator.spec["galera"]["recovery"]["forceClusterBootstrapInPod"].as_str();
         let force = force.map(|pod| pod.rsplit('-').next().unwrap().parse().unwrap());
-        let (chosen, recovers) = (force.unwrap_or(operator.chooses), operator.spec["galera"]["recovery"]["enabled"] == true);
+        let (chosen, recovers) = (
+            force.unwrap_or(operator.chooses),
+            operator.spec["galera"]["recovery"]["enabled"] == true,
+        );
         let (denies, all) = (operator.denies("GaleraReady"), 0..replicas);
         if self.replicas != replicas {
             self.scale_from_outside(replicas);
             return;
         }
-        let serving = all.clone().filter(|ordinal| self.as_galera().serves(*ordinal)).count();
-        let running = all.clone().all(|ordinal| matches!(self.members[&ordinal].pod, Pod::Running { .. }));
+        let serving = all
+            .clone()
+            .filter(|ordinal| self.as_galera().serves(*ordinal))
+            .count();
+        let running = all
+            .clone()
+            .all(|ordinal| matches!(self.members[&ordinal].pod, Pod::Running { .. }));
         let is_whole = serving == replicas as usize;
         let pod = self.pod(chosen);
         let operator = self.operator();
         if lost && recovers && !denies {
             operator.finds_galera_lost();
             operator.condition("Ready", "False", "GaleraNotReady", "Galera not ready");
-        } else if denies && !lost && force.is_none() && operator.status["galeraRecovery"]["bootstrap"].is_null() {
+        } else if denies
+            && !lost
+            && force.is_none()
+            && operator.status["galeraRecovery"]["bootstrap"].is_null()
+        {
             // It reads positions, whole or not.
             self.scale_from_outside(0);
         } else if lost && recovers && running {
             operator.bootstrapped.push(chosen);
-            operator.status["galeraRecovery"] = json!({ "bootstrap": { "pod": pod, "time": SINCE } });
+            operator.status["galeraRecovery"] =
+                json!({ "bootstrap": { "pod": pod, "time": SINCE } });
             self.as_galera().kill(&[chosen]);
             self.as_galera().mark_safe(chosen);
             self.as_galera().bootstrap(chosen, true);
-        } else if let Some(other) =
-            all.clone().find(|ordinal| !self.as_galera().serves(*ordinal)).filter(|_| denies && !lost && running)
+        } else if let Some(other) = all
+            .clone()
+            .find(|ordinal| !self.as_galera().serves(*ordinal))
+            .filter(|_| denies && !lost && running)
         {
             self.as_galera().kill(&[other]);
             self.as_galera().start(other);
@@ -215,7 +234,9 @@ impl Cluster {
     }
 
     pub(super) fn operator_objects(&self, resource: &str) -> Vec<Value> {
-        let Some(operator) = &self.operator else { return Vec::new() };
+        let Some(operator) = &self.operator else {
+            return Vec::new();
+        };
         match resource {
             "mariadbs" => vec![json!({
                 "apiVersion": format!("{}/v1alpha1", operator.group), "kind": "MariaDB",

@@ -84,7 +84,10 @@ impl Channel {
 impl Server {
     /// Domain, server id and sequence of the last transaction in the binary log.
     fn newest(&self) -> Option<(u32, u32, u64)> {
-        self.binlog.iter().max_by_key(|(_, sequence)| **sequence).map(|((domain, id), sequence)| (*domain, *id, *sequence))
+        self.binlog
+            .iter()
+            .max_by_key(|(_, sequence)| **sequence)
+            .map(|((domain, id), sequence)| (*domain, *id, *sequence))
     }
 }
 
@@ -116,7 +119,12 @@ impl Replication {
             (ordinal, server)
         });
         let servers = servers.collect();
-        let mut replication = Self { servers, behind: None, most_writable: 0, waited_ms: None };
+        let mut replication = Self {
+            servers,
+            behind: None,
+            most_writable: 0,
+            waited_ms: None,
+        };
         if let Some(primary) = primary {
             replication.write(primary, 7);
         }
@@ -124,11 +132,15 @@ impl Replication {
     }
 
     pub fn server(&mut self, ordinal: u32) -> &mut Server {
-        self.servers.get_mut(&ordinal).expect("a server of this cluster")
+        self.servers
+            .get_mut(&ordinal)
+            .expect("a server of this cluster")
     }
 
     pub fn takes_no_writes(&self) -> bool {
-        self.servers.values().all(|server| server.read_only || !server.running)
+        self.servers
+            .values()
+            .all(|server| server.read_only || !server.running)
     }
 
     pub fn server_id_of(&self, ordinal: u32) -> u32 {
@@ -140,7 +152,9 @@ impl Replication {
     }
 
     pub fn runs(&self, ordinal: u32) -> bool {
-        self.servers.get(&ordinal).is_some_and(|server| server.running)
+        self.servers
+            .get(&ordinal)
+            .is_some_and(|server| server.running)
     }
 
     /// Whether it has a source.
@@ -159,7 +173,10 @@ impl Replication {
     /// A server on a copy of another one's data: its binary log begins anew.
     pub fn clone_to(&mut self, donor: u32, ordinal: u32) {
         // That of a primary begins where the copy ends, with the account that the replica had.
-        let own = self.servers.get(&ordinal).and_then(|server| server.channel.clone());
+        let own = self
+            .servers
+            .get(&ordinal)
+            .and_then(|server| server.channel.clone());
         let donor = &self.servers[&donor];
         let newest = donor.newest().filter(|_| donor.channel.is_none());
         let server = Server {
@@ -169,17 +186,34 @@ impl Replication {
             channel: donor.channel.clone().or(own),
             semi_sync_timeout_ms: donor.semi_sync_timeout_ms,
             binlog: BTreeMap::new(),
-            applied: newest.map_or_else(|| donor.applied.clone(), |(domain, id, sequence)| [(domain, (id, sequence))].into()),
+            applied: newest.map_or_else(
+                || donor.applied.clone(),
+                |(domain, id, sequence)| [(domain, (id, sequence))].into(),
+            ),
         };
         self.servers.insert(ordinal, server);
     }
 
     /// A server that does not run yet, on a copy of another one's data; whatever was there is gone.
     pub fn copy(&mut self, ordinal: u32, of: u32) {
-        let Server { binlog, applied, semi_sync_timeout_ms, .. } = &self.servers[&of];
-        let (binlog, applied, semi_sync_timeout_ms) = (binlog.clone(), applied.clone(), *semi_sync_timeout_ms);
+        let Server {
+            binlog,
+            applied,
+            semi_sync_timeout_ms,
+            ..
+        } = &self.servers[&of];
+        let (binlog, applied, semi_sync_timeout_ms) =
+            (binlog.clone(), applied.clone(), *semi_sync_timeout_ms);
         let server_id = server_id(ordinal);
-        let copy = Server { running: false, server_id, read_only: false, channel: None, semi_sync_timeout_ms, binlog, applied };
+        let copy = Server {
+            running: false,
+            server_id,
+            read_only: false,
+            channel: None,
+            semi_sync_timeout_ms,
+            binlog,
+            applied,
+        };
         self.servers.insert(ordinal, copy);
     }
 
@@ -196,29 +230,44 @@ impl Replication {
 
     /// `START SLAVE SQL_THREAD`: what has arrived is applied.
     pub fn start_thread(&mut self, ordinal: u32) {
-        let Channel { source, host, .. } = self.servers[&ordinal].channel.clone().expect("a replica");
-        let (binlog, newest) = (self.servers[&source].binlog.clone(), self.servers[&source].newest());
+        let Channel { source, host, .. } =
+            self.servers[&ordinal].channel.clone().expect("a replica");
+        let (binlog, newest) = (
+            self.servers[&source].binlog.clone(),
+            self.servers[&source].newest(),
+        );
         let replica = self.server(ordinal);
         for (writer, sequence) in binlog {
             let own = replica.binlog.entry(writer).or_default();
             *own = sequence.max(*own);
         }
-        replica.applied.extend(newest.map(|(domain, id, sequence)| (domain, (id, sequence))));
-        replica.channel = Some(Channel { host, ..Channel::of(source) });
+        replica
+            .applied
+            .extend(newest.map(|(domain, id, sequence)| (domain, (id, sequence))));
+        replica.channel = Some(Channel {
+            host,
+            ..Channel::of(source)
+        });
     }
 
     /// A server that starts takes what was written meanwhile, if its threads run.
     pub fn catch_up(&mut self, ordinal: u32) {
         let channel = self.servers[&ordinal].channel.as_ref();
-        if channel.is_some_and(|channel| channel.io == "Yes" && channel.sql_running && channel.sql_error.is_none()) {
+        if channel.is_some_and(|channel| {
+            channel.io == "Yes" && channel.sql_running && channel.sql_error.is_none()
+        }) {
             self.start_thread(ordinal);
         }
     }
 
     /// Transactions on one server, replicated to all that follow it with both threads running.
     pub fn write(&mut self, ordinal: u32, transactions: u64) {
-        let last =
-            self.servers[&ordinal].binlog.iter().filter(|((domain, _), _)| *domain == 0).map(|(_, sequence)| *sequence).max();
+        let last = self.servers[&ordinal]
+            .binlog
+            .iter()
+            .filter(|((domain, _), _)| *domain == 0)
+            .map(|(_, sequence)| *sequence)
+            .max();
         let sequence = last.unwrap_or(0) + transactions;
         let id = server_id(ordinal);
         let mut reached = BTreeSet::from([ordinal]);
@@ -234,22 +283,31 @@ impl Replication {
     fn follower_of(&self, sources: &BTreeSet<u32>) -> Option<u32> {
         let follows = |server: &Server| {
             server.running
-                && server
-                    .channel
-                    .as_ref()
-                    .is_some_and(|channel| channel.io == "Yes" && channel.sql_running && sources.contains(&channel.source))
+                && server.channel.as_ref().is_some_and(|channel| {
+                    channel.io == "Yes" && channel.sql_running && sources.contains(&channel.source)
+                })
         };
-        self.servers.iter().find(|(ordinal, server)| !sources.contains(ordinal) && follows(server)).map(|(ordinal, _)| *ordinal)
+        self.servers
+            .iter()
+            .find(|(ordinal, server)| !sources.contains(ordinal) && follows(server))
+            .map(|(ordinal, _)| *ordinal)
     }
 
     /// `gtid_binlog_pos`, `gtid_binlog_state`, `gtid_slave_pos`, `gtid_current_pos` and friends, as variables.
     pub fn variables(&self, ordinal: u32) -> BTreeMap<String, String> {
         let server = &self.servers[&ordinal];
         let gtid = |(domain, id, sequence): (u32, u32, u64)| format!("{domain}-{id}-{sequence}");
-        let state: Vec<String> = server.binlog.iter().map(|((domain, id), sequence)| gtid((*domain, *id, *sequence))).collect();
+        let state: Vec<String> = server
+            .binlog
+            .iter()
+            .map(|((domain, id), sequence)| gtid((*domain, *id, *sequence)))
+            .collect();
         let position = server.newest().map_or_else(String::new, gtid);
-        let applied: Vec<String> =
-            server.applied.iter().map(|(domain, (id, sequence))| gtid((*domain, *id, *sequence))).collect();
+        let applied: Vec<String> = server
+            .applied
+            .iter()
+            .map(|(domain, (id, sequence))| gtid((*domain, *id, *sequence)))
+            .collect();
         let read_only = if server.read_only { "ON" } else { "OFF" };
         [
             ("gtid_binlog_pos", position.clone()),
@@ -259,7 +317,11 @@ impl Replication {
             ("read_only", read_only.to_owned()),
         ]
         .into_iter()
-        .chain(server.semi_sync_timeout_ms.map(|timeout| ("rpl_semi_sync_master_timeout", timeout.to_string())))
+        .chain(
+            server
+                .semi_sync_timeout_ms
+                .map(|timeout| ("rpl_semi_sync_master_timeout", timeout.to_string())),
+        )
         .map(|(name, value)| (name.to_owned(), value))
         .collect()
     }
@@ -267,28 +329,52 @@ impl Replication {
     /// Replicas that are connected to this server.
     pub fn connected(&self, ordinal: u32) -> usize {
         let connected = |server: &&Server| {
-            server.running && server.channel.as_ref().is_some_and(|channel| channel.source == ordinal && channel.io == "Yes")
+            server.running
+                && server
+                    .channel
+                    .as_ref()
+                    .is_some_and(|channel| channel.source == ordinal && channel.io == "Yes")
         };
         self.servers.values().filter(connected).count()
     }
 
     /// The row of `SHOW ALL SLAVES STATUS`, if the server follows another: column names and values.
-    pub fn channel_row(&self, ordinal: u32, host: impl Fn(u32) -> String) -> Option<Vec<(&'static str, String)>> {
+    pub fn channel_row(
+        &self,
+        ordinal: u32,
+        host: impl Fn(u32) -> String,
+    ) -> Option<Vec<(&'static str, String)>> {
         let server = &self.servers[&ordinal];
         let channel = server.channel.as_ref()?;
         let null = || "NULL".to_owned();
-        let error = |error: Option<(u32, &str)>| error.map_or((0, String::new()), |(code, text)| (code, text.to_owned()));
-        let ((io_code, io_text), (sql_code, sql_text)) = (error(channel.io_error), error(channel.sql_error));
+        let error = |error: Option<(u32, &str)>| {
+            error.map_or((0, String::new()), |(code, text)| (code, text.to_owned()))
+        };
+        let ((io_code, io_text), (sql_code, sql_text)) =
+            (error(channel.io_error), error(channel.sql_error));
         // What was received stays until it is applied.
-        let of = if channel.io == "Yes" || !channel.sql_running { channel.source } else { ordinal };
+        let of = if channel.io == "Yes" || !channel.sql_running {
+            channel.source
+        } else {
+            ordinal
+        };
         let io_position = self.variables(of)["gtid_binlog_pos"].clone();
         Some(vec![
             ("Connection_name", String::new()),
-            ("Master_Host", channel.host.clone().unwrap_or_else(|| host(channel.source))),
+            (
+                "Master_Host",
+                channel.host.clone().unwrap_or_else(|| host(channel.source)),
+            ),
             ("Master_Port", "3306".to_owned()),
             ("Slave_IO_Running", channel.io.to_owned()),
-            ("Slave_SQL_Running", if channel.sql_running { "Yes" } else { "No" }.to_owned()),
-            ("Seconds_Behind_Master", channel.lag_seconds.map_or_else(null, |lag| lag.to_string())),
+            (
+                "Slave_SQL_Running",
+                if channel.sql_running { "Yes" } else { "No" }.to_owned(),
+            ),
+            (
+                "Seconds_Behind_Master",
+                channel.lag_seconds.map_or_else(null, |lag| lag.to_string()),
+            ),
             ("Last_IO_Errno", io_code.to_string()),
             ("Last_IO_Error", io_text),
             ("Last_SQL_Errno", sql_code.to_string()),

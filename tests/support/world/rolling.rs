@@ -69,7 +69,10 @@ impl Cluster {
     }
 
     pub(super) fn is_killed(&self, ordinal: u32) -> bool {
-        matches!(self.rolling.going.get(&ordinal), Some(Going::Killed | Going::StillThere))
+        matches!(
+            self.rolling.going.get(&ordinal),
+            Some(Going::Killed | Going::StillThere)
+        )
     }
 
     /// When the pod of an ordinal was made: one after the first comes when the one before is gone.
@@ -83,7 +86,11 @@ impl Cluster {
 
     /// The place of the template's image among the revisions.
     fn newest(&self) -> usize {
-        let known = self.rolling.revisions.iter().position(|image| *image == self.image);
+        let known = self
+            .rolling
+            .revisions
+            .iter()
+            .position(|image| *image == self.image);
         known.unwrap_or(self.rolling.revisions.len())
     }
 
@@ -108,13 +115,21 @@ impl Cluster {
     }
 
     pub fn image_of(&self, ordinal: u32) -> String {
-        self.rolling.revisions.get(self.made(ordinal)).unwrap_or(&self.image).clone()
+        self.rolling
+            .revisions
+            .get(self.made(ordinal))
+            .unwrap_or(&self.image)
+            .clone()
     }
 
     /// The version of the server in an image: what its tag says, or what all run from the beginning.
     pub fn version_in(&self, image: &str) -> String {
         let tag = image.rsplit_once(':').map_or("", |(_, tag)| tag);
-        if tag.matches('.').count() == 2 { tag.to_owned() } else { self.version.clone() }
+        if tag.matches('.').count() == 2 {
+            tag.to_owned()
+        } else {
+            self.version.clone()
+        }
     }
 
     pub fn version_of(&self, ordinal: u32) -> String {
@@ -122,7 +137,11 @@ impl Cluster {
     }
 
     pub fn tables_of(&self, ordinal: u32) -> String {
-        self.rolling.tables.get(&ordinal).unwrap_or(&self.version).clone()
+        self.rolling
+            .tables
+            .get(&ordinal)
+            .unwrap_or(&self.version)
+            .clone()
     }
 
     pub fn convert_tables(&mut self, ordinal: u32) {
@@ -133,7 +152,10 @@ impl Cluster {
 
     /// Every pod, by what it runs.
     pub fn images(&self) -> Vec<String> {
-        self.members.keys().map(|ordinal| self.image_of(*ordinal)).collect()
+        self.members
+            .keys()
+            .map(|ordinal| self.image_of(*ordinal))
+            .collect()
     }
 
     /// Another client, or a patch, sets another image.
@@ -150,7 +172,10 @@ impl Cluster {
 
     /// Takes what a patched spec says of image and partition.
     pub(super) fn patch_rollout(&mut self, spec: &Value) {
-        let image = super::habits::server_image(&mut spec.clone()).as_str().unwrap().to_owned();
+        let image = super::habits::server_image(&mut spec.clone())
+            .as_str()
+            .unwrap()
+            .to_owned();
         if image != self.image {
             self.set_image(&image);
         }
@@ -162,7 +187,11 @@ impl Cluster {
     /// A pod is made: below the partition of the current revision, else of the newest. Its container, if its server starts.
     pub(super) fn make(&mut self, ordinal: u32) {
         let held = !self.rolling.on_delete && ordinal < self.controller.start + self.partition;
-        let index = if held { self.rolling.current } else { self.newest() };
+        let index = if held {
+            self.rolling.current
+        } else {
+            self.newest()
+        };
         self.rolling.made.insert(ordinal, index);
     }
 
@@ -170,12 +199,15 @@ impl Cluster {
     pub(super) fn comes_up(&self, ordinal: u32) -> Option<Pod> {
         let image = self.image_of(ordinal);
         if self.rolling.broken.contains(&image) {
-            return Some(Pod::Waiting { reason: "ImagePullBackOff", message: "Back-off pulling image" });
+            return Some(Pod::Waiting {
+                reason: "ImagePullBackOff",
+                message: "Back-off pulling image",
+            });
         }
-        self.rolling
-            .stuck
-            .contains(&image)
-            .then_some(Pod::Waiting { reason: "CrashLoopBackOff", message: "back-off 10s restarting failed container" })
+        self.rolling.stuck.contains(&image).then_some(Pod::Waiting {
+            reason: "CrashLoopBackOff",
+            message: "back-off 10s restarting failed container",
+        })
     }
 
     /// From the highest ordinal down to the partition: the first pod that is not of the newest revision leaves, unless one
@@ -187,14 +219,20 @@ impl Cluster {
         let newest = self.newest();
         let (start, end) = (self.controller.start, self.controller.start + self.replicas);
         for ordinal in (start + self.partition.min(self.replicas)..end).rev() {
-            if self.members.get(&ordinal).is_none_or(|member| member.pod == Pod::Absent) {
+            if self
+                .members
+                .get(&ordinal)
+                .is_none_or(|member| member.pod == Pod::Absent)
+            {
                 return;
             }
             if self.made(ordinal) != newest {
                 self.leave(ordinal);
                 return;
             }
-            if self.members[&ordinal].pod != (Pod::Running { ready: true }) || self.is_leaving(ordinal) {
+            if self.members[&ordinal].pod != (Pod::Running { ready: true })
+                || self.is_leaving(ordinal)
+            {
                 return;
             }
         }
@@ -218,16 +256,27 @@ impl Cluster {
     pub(super) fn pass_on(&mut self, spec: &Value) -> bool {
         let strategy = &spec["updateStrategy"];
         let on_delete = strategy["type"] != "RollingUpdate";
-        let partition = strategy["rollingUpdate"]["partition"].as_u64().filter(|_| !on_delete).unwrap_or(0);
+        let partition = strategy["rollingUpdate"]["partition"]
+            .as_u64()
+            .filter(|_| !on_delete)
+            .unwrap_or(0);
         let partition = u32::try_from(partition).unwrap();
         let image = spec["image"].as_str().unwrap();
-        if (self.image.as_str(), self.rolling.on_delete, self.partition) == (image, on_delete, partition) {
+        if (self.image.as_str(), self.rolling.on_delete, self.partition)
+            == (image, on_delete, partition)
+        {
             return false;
         }
         self.set_image(image);
         (self.rolling.on_delete, self.partition) = (on_delete, partition);
-        let stale = self.members.keys().any(|ordinal| self.made(*ordinal) != self.newest());
-        assert!(!(on_delete && stale), "the operator would replace pods in its own order");
+        let stale = self
+            .members
+            .keys()
+            .any(|ordinal| self.made(*ordinal) != self.newest());
+        assert!(
+            !(on_delete && stale),
+            "the operator would replace pods in its own order"
+        );
         self.controller.generation += 1;
         true
     }

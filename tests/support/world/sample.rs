@@ -30,20 +30,36 @@ fn sample(cluster: &Cluster, ordinal: u32, given: Option<&str>) -> String {
         (true, Engine::Galera(_)) => "17 S\nlisten 0CEA\nlisten 11D7\n".to_owned(),
         (true, Engine::Gtid(_)) => "17 S\nlisten 0CEA\n".to_owned(),
     };
-    let deaf = !process.is_empty() && cluster.habits.as_ref().is_some_and(|habits| habits.mix.program == Program::Deaf);
+    let deaf = !process.is_empty()
+        && cluster
+            .habits
+            .as_ref()
+            .is_some_and(|habits| habits.mix.program == Program::Deaf);
     section("process", &(process + if deaf { "deaf\n" } else { "" }));
     let empty = cluster.volumes.empty.contains(&ordinal);
     let datadir = cluster.datadir();
-    section("datadir", &format!("{datadir}\n{}", if empty { "empty" } else { "initialised" }));
+    section(
+        "datadir",
+        &format!("{datadir}\n{}", if empty { "empty" } else { "initialised" }),
+    );
     section("markers", &member.markers.join("\n"));
     let mut file = |name: &str, content: Option<String>| match content {
         Some(content) => section(&format!("{name} present"), &content),
         None => section(&format!("{name} absent"), ""),
     };
     match &cluster.engine {
-        _ if empty => ["grastate.dat", "gvwstate.dat"].into_iter().for_each(|name| file(name, None)),
+        _ if empty => ["grastate.dat", "gvwstate.dat"]
+            .into_iter()
+            .for_each(|name| file(name, None)),
         Engine::Galera(galera) => {
-            file("grastate.dat", Some(member.grastate.map_or_else(|| galera.grastate(ordinal), str::to_owned)));
+            file(
+                "grastate.dat",
+                Some(
+                    member
+                        .grastate
+                        .map_or_else(|| galera.grastate(ordinal), str::to_owned),
+                ),
+            );
             file("gvwstate.dat", galera.gvwstate(ordinal));
         }
         Engine::Gtid(_) => {
@@ -51,20 +67,52 @@ fn sample(cluster: &Cluster, ordinal: u32, given: Option<&str>) -> String {
             file("gvwstate.dat", None);
         }
     }
-    file("mariadb_upgrade_info", Some(format!("{}-MariaDB", cluster.tables_of(ordinal))));
-    if let (Engine::Gtid(replication), None, false) = (&cluster.engine, given, empty || member.killed) {
-        section("follows", if replication.follows(ordinal) { "yes" } else { "" });
-        section("logged", &format!("file binlog\n{}", replication.variables(ordinal)["gtid_binlog_state"].replace(',', "\n")));
+    file(
+        "mariadb_upgrade_info",
+        Some(format!("{}-MariaDB", cluster.tables_of(ordinal))),
+    );
+    if let (Engine::Gtid(replication), None, false) =
+        (&cluster.engine, given, empty || member.killed)
+    {
+        section(
+            "follows",
+            if replication.follows(ordinal) {
+                "yes"
+            } else {
+                ""
+            },
+        );
+        section(
+            "logged",
+            &format!(
+                "file binlog\n{}",
+                replication.variables(ordinal)["gtid_binlog_state"].replace(',', "\n")
+            ),
+        );
     }
     // Of a volume that grew the file system grows with it.
-    let total = 1_000_000 * if cluster.volumes.growing.contains(&ordinal) { 1 } else { cluster.volumes.size(ordinal).1 };
+    let total = 1_000_000
+        * if cluster.volumes.growing.contains(&ordinal) {
+            1
+        } else {
+            cluster.volumes.size(ordinal).1
+        };
     let used = member.used_percent * total / 100;
-    section("space", &format!("/dev/vdb {total} {used} {} {}% {datadir}", total - used, member.used_percent));
+    section(
+        "space",
+        &format!(
+            "/dev/vdb {total} {used} {} {}% {datadir}",
+            total - used,
+            member.used_percent
+        ),
+    );
     if given.is_some() {
         // Data in a folder of its volume.
         section(
             "mount",
-            datadir.strip_prefix("/srv/mariadb").map_or_else(|| datadir.trim_end_matches("/data"), |_| "/srv/mariadb"),
+            datadir
+                .strip_prefix("/srv/mariadb")
+                .map_or_else(|| datadir.trim_end_matches("/data"), |_| "/srv/mariadb"),
         );
     }
     section("size", &format!("{used}\t{datadir}"));
@@ -87,18 +135,33 @@ fn sample(cluster: &Cluster, ordinal: u32, given: Option<&str>) -> String {
 /// The client's output, and the section behind it.
 fn asked(cluster: &Cluster, ordinal: u32, given: &str) -> (Option<String>, (String, String)) {
     let how = if given.is_empty() { "" } else { "given" };
-    let refused = |words: &str| (Some(String::new()), (format!("sql-end {how}"), format!("{words}\nexit 1")));
+    let refused = |words: &str| {
+        (
+            Some(String::new()),
+            (format!("sql-end {how}"), format!("{words}\nexit 1")),
+        )
+    };
     if !cluster.engine.runs(ordinal) {
-        return refused("ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)");
+        return refused(
+            "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)",
+        );
     }
     match &cluster.members[&ordinal].sql {
         Sql::Wants(password) if *password != given => {
             let using = if given.is_empty() { "NO" } else { "YES" };
-            refused(&format!("ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: {using})"))
+            refused(&format!(
+                "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: {using})"
+            ))
         }
-        Sql::Answers | Sql::Wants(_) => (Some(answers(cluster, ordinal)), ("sql-end client".to_owned(), "exit 0".to_owned())),
+        Sql::Answers | Sql::Wants(_) => (
+            Some(answers(cluster, ordinal)),
+            ("sql-end client".to_owned(), "exit 0".to_owned()),
+        ),
         Sql::Refuses(words) => refused(words),
-        Sql::Unresponsive => (Some(String::new()), ("sql-end client".to_owned(), "exit 124".to_owned())),
+        Sql::Unresponsive => (
+            Some(String::new()),
+            ("sql-end client".to_owned(), "exit 124".to_owned()),
+        ),
         Sql::NoClient => (None, ("sql-end noclient".to_owned(), String::new())),
     }
 }
@@ -144,29 +207,43 @@ fn answers(cluster: &Cluster, ordinal: u32) -> String {
                 ("wsrep_node_name", &pod),
                 ("wsrep_desync", "OFF"),
                 ("wsrep_sst_method", "mariabackup"),
-                ("wsrep_provider_options", "gcache.size = 128M; pc.recovery = true; pc.weight = 1; "),
+                (
+                    "wsrep_provider_options",
+                    "gcache.size = 128M; pc.recovery = true; pc.weight = 1; ",
+                ),
             ]));
-            status.extend(galera.status(ordinal, |ordinal| format!("{}:3306", cluster.ip(ordinal))));
-            let rows = galera.table(ordinal).into_iter().map(|(other, gcomm, history)| {
-                vec![
-                    ("node_uuid", gcomm.to_string()),
-                    ("cluster_uuid", history.to_string()),
-                    ("node_name", cluster.pod(other)),
-                    ("node_incoming_address", format!("{}:3306", cluster.ip(other))),
-                ]
-            });
+            status
+                .extend(galera.status(ordinal, |ordinal| format!("{}:3306", cluster.ip(ordinal))));
+            let rows = galera
+                .table(ordinal)
+                .into_iter()
+                .map(|(other, gcomm, history)| {
+                    vec![
+                        ("node_uuid", gcomm.to_string()),
+                        ("cluster_uuid", history.to_string()),
+                        ("node_name", cluster.pod(other)),
+                        (
+                            "node_incoming_address",
+                            format!("{}:3306", cluster.ip(other)),
+                        ),
+                    ]
+                });
             tail = result_set("view", rows.collect());
         }
         Engine::Gtid(replication) => {
             variables.extend(replication.variables(ordinal));
-            status.insert("slaves_connected".to_owned(), replication.connected(ordinal).to_string());
+            status.insert(
+                "slaves_connected".to_owned(),
+                replication.connected(ordinal).to_string(),
+            );
         }
     }
     let channels = match &cluster.engine {
         Engine::Gtid(replication) => replication.channel_row(ordinal, host).into_iter().collect(),
         Engine::Galera(_) => Vec::new(),
     };
-    let object = |values: &BTreeMap<String, String>| vec![vec![("json", json!(values).to_string())]];
+    let object =
+        |values: &BTreeMap<String, String>| vec![vec![("json", json!(values).to_string())]];
     [
         result_set("variables", object(&variables)),
         result_set("status", object(&status)),
@@ -178,7 +255,10 @@ fn answers(cluster: &Cluster, ordinal: u32) -> String {
 }
 
 fn named<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
-    pairs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    pairs
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 /// As `mariadb --batch` prints it, with its name before it; nothing for no rows.
@@ -196,5 +276,8 @@ fn result_set(name: &str, rows: Vec<Vec<(&str, String)>>) -> String {
 }
 
 fn escaped(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('\t', "\\t").replace('\n', "\\n")
+    value
+        .replace('\\', "\\\\")
+        .replace('\t', "\\t")
+        .replace('\n', "\\n")
 }

@@ -25,7 +25,12 @@ impl Cluster {
         let operator = cluster.operator();
         operator.spec["replication"]["replica"] =
             json!({ "bootstrapFrom": { "physicalBackupTemplateRef": { "name": "db-model" } } });
-        operator.condition("ReplicationConfigured", "True", "ReplicationConfigured", "Replication configured");
+        operator.condition(
+            "ReplicationConfigured",
+            "True",
+            "ReplicationConfigured",
+            "Replication configured",
+        );
         cluster
     }
 
@@ -35,7 +40,11 @@ impl Cluster {
 
     /// Whether all pods of the set run and are Ready.
     fn is_ready(&self) -> bool {
-        (0..self.replicas).all(|ordinal| self.members.get(&ordinal).is_some_and(|it| it.pod == Pod::Running { ready: true }))
+        (0..self.replicas).all(|ordinal| {
+            self.members
+                .get(&ordinal)
+                .is_some_and(|it| it.pod == Pod::Running { ready: true })
+        })
     }
 
     /// One step for a replicating cluster.
@@ -53,8 +62,11 @@ impl Cluster {
             Scaling::Configures => self.configure(),
             Scaling::Rests if grows => self.begin_to_grow(replicas),
             Scaling::Rests => {
-                let says =
-                    if ready { ("True", "StatefulSetReady", "Running") } else { ("False", "StatefulSetNotReady", "Not ready") };
+                let says = if ready {
+                    ("True", "StatefulSetReady", "Running")
+                } else {
+                    ("False", "StatefulSetNotReady", "Not ready")
+                };
                 let operator = self.operator();
                 operator.condition("Ready", says.0, says.1, says.2);
                 // Also where nothing was scaled at all.
@@ -86,8 +98,15 @@ impl Cluster {
 
     /// Its Service for writers follows in a later pass, for which no test waits.
     pub(super) fn move_primary(&mut self) {
-        let Some((from, to)) = self.is_to_be_moved() else { return };
-        let others: Vec<u32> = self.members.keys().copied().filter(|ordinal| *ordinal != to).collect();
+        let Some((from, to)) = self.is_to_be_moved() else {
+            return;
+        };
+        let others: Vec<u32> = self
+            .members
+            .keys()
+            .copied()
+            .filter(|ordinal| *ordinal != to)
+            .collect();
         let replication = self.as_replication();
         replication.waited_ms = replication.server(to).semi_sync_timeout_ms;
         replication.server(from).read_only = true;
@@ -103,13 +122,28 @@ impl Cluster {
     }
 
     fn begin_to_grow(&mut self, replicas: u32) {
-        assert_eq!(replicas, self.replicas + 1, "under writes the first of several would stop with 1062");
+        assert_eq!(
+            replicas,
+            self.replicas + 1,
+            "under writes the first of several would stop with 1062"
+        );
         let (ready, next, name) = (self.is_ready(), self.replicas, self.temporary());
-        let stale = self.members.get(&next).is_some_and(|member| member.has_claim);
+        let stale = self
+            .members
+            .get(&next)
+            .is_some_and(|member| member.has_claim);
         let operator = self.operator();
-        let closed = ["Updated", "ReplicationConfigured", "PrimarySwitched", "StorageResized"];
+        let closed = [
+            "Updated",
+            "ReplicationConfigured",
+            "PrimarySwitched",
+            "StorageResized",
+        ];
         let closed = closed.into_iter().find(|name| operator.denies(name));
-        assert!(ready && closed.is_none(), "the set would grow without a copy: ready {ready}, {closed:?}");
+        assert!(
+            ready && closed.is_none(),
+            "the set would grow without a copy: ready {ready}, {closed:?}"
+        );
         if stale || operator.spec["replication"]["replica"]["bootstrapFrom"].is_null() {
             let message = "Scale out error: storage PVCs already exist";
             operator.condition("ScaledOut", "False", "ScaleOutError", message);
@@ -119,18 +153,30 @@ impl Cluster {
         operator.condition("ScaledOut", "False", "ScalingOut", "Scaling out");
         operator.condition("Ready", "False", "ScalingOut", "Scaling out");
         operator.status["scaleOutInitialIndex"] = json!(next);
-        operator.physical_backups.push(backup(&name, "False", "JobRunning", "Running"));
+        operator
+            .physical_backups
+            .push(backup(&name, "False", "JobRunning", "Running"));
         operator.scaling = Scaling::BacksUp;
     }
 
     fn back_up(&mut self) {
-        let (name, left) = (self.temporary(), self.volumes.others.iter().any(|it| it["metadata"]["name"] == self.temporary()));
+        let (name, left) = (
+            self.temporary(),
+            self.volumes
+                .others
+                .iter()
+                .any(|it| it["metadata"]["name"] == self.temporary()),
+        );
         assert!(!left, "its node has no room for the backup's claim");
         self.volumes.others.push(claim(&name, &json!({})));
         let operator = self.operator();
         let fails = operator.backup_fails;
         // A failed one is Complete, too.
-        let (reason, message) = if fails { ("JobFailed", "Failed") } else { ("JobComplete", "Success") };
+        let (reason, message) = if fails {
+            ("JobFailed", "Failed")
+        } else {
+            ("JobComplete", "Success")
+        };
         operator.physical_backups = vec![backup(&name, "True", reason, message)];
         operator.scaling = Scaling::Restores;
     }
@@ -152,7 +198,12 @@ impl Cluster {
     }
 
     fn configure(&mut self) {
-        let (newest, primary) = (self.replicas - 1, self.operator().status["currentPrimaryPodIndex"].as_u64().unwrap());
+        let (newest, primary) = (
+            self.replicas - 1,
+            self.operator().status["currentPrimaryPodIndex"]
+                .as_u64()
+                .unwrap(),
+        );
         let primary = u32::try_from(primary).unwrap();
         if !self.engine.runs(newest) {
             return;
@@ -168,7 +219,11 @@ impl Cluster {
     /// The scale-out has ended, or was cancelled.
     fn scaled(&mut self) {
         let operator = self.operator();
-        operator.status.as_object_mut().unwrap().remove("scaleOutInitialIndex");
+        operator
+            .status
+            .as_object_mut()
+            .unwrap()
+            .remove("scaleOutInitialIndex");
         operator.physical_backups.clear();
         operator.condition("ScaledOut", "True", "ScaledOut", "Scaled out");
         operator.scaling = Scaling::Rests;

@@ -40,27 +40,66 @@ impl Cluster {
     pub(super) fn make_claim(&mut self, object: &Value, request: &Request) -> Answer {
         let name = object["metadata"]["name"].as_str().unwrap();
         let ordinal: u32 = name.rsplit('-').next().unwrap().parse().unwrap();
-        if self.members.get(&ordinal).is_some_and(|member| member.has_claim) {
-            return Answer::error(409, format!("persistentvolumeclaims \"{name}\" already exists"));
+        if self
+            .members
+            .get(&ordinal)
+            .is_some_and(|member| member.has_claim)
+        {
+            return Answer::error(
+                409,
+                format!("persistentvolumeclaims \"{name}\" already exists"),
+            );
         }
-        assert_eq!(object["metadata"]["labels"]["app"], self.name.as_str(), "the set would not use it");
-        let donors = self.members.keys().map(|ordinal| self.volumes.size(*ordinal).0).max().unwrap();
-        assert_eq!(object["spec"]["resources"]["requests"]["storage"], format!("{donors}Gi"), "as large as the donor's");
+        assert_eq!(
+            object["metadata"]["labels"]["app"],
+            self.name.as_str(),
+            "the set would not use it"
+        );
+        let donors = self
+            .members
+            .keys()
+            .map(|ordinal| self.volumes.size(*ordinal).0)
+            .max()
+            .unwrap();
+        assert_eq!(
+            object["spec"]["resources"]["requests"]["storage"],
+            format!("{donors}Gi"),
+            "as large as the donor's"
+        );
         if request.query("dryRun").is_some() {
             return Answer::Json(object.clone());
         }
         self.volumes.sizes.insert(ordinal, (donors, donors));
-        self.seeding.made.insert(ordinal, object["metadata"]["annotations"].clone());
-        let remade = self.members.get(&ordinal).map_or(0, |member| member.claims_remade + 1);
-        self.members.insert(ordinal, Member { pod: Pod::Absent, claims_remade: remade, ..Member::new(ordinal) });
+        self.seeding
+            .made
+            .insert(ordinal, object["metadata"]["annotations"].clone());
+        let remade = self
+            .members
+            .get(&ordinal)
+            .map_or(0, |member| member.claims_remade + 1);
+        self.members.insert(
+            ordinal,
+            Member {
+                pod: Pod::Absent,
+                claims_remade: remade,
+                ..Member::new(ordinal)
+            },
+        );
         self.seeding.given.remove(&ordinal);
-        let stored = self.claims().into_iter().find(|claim| claim["metadata"]["name"] == name);
+        let stored = self
+            .claims()
+            .into_iter()
+            .find(|claim| claim["metadata"]["name"] == name);
         Answer::Json(stored.unwrap())
     }
 
     /// A server starts on what it was given, and catches up.
     pub(super) fn start_replica(&mut self, ordinal: u32) {
-        let donor = *self.seeding.given.get(&ordinal).expect("a replica starts from nothing");
+        let donor = *self
+            .seeding
+            .given
+            .get(&ordinal)
+            .expect("a replica starts from nothing");
         self.as_replication().clone_to(donor, ordinal);
         if self.seeding.twins {
             self.as_replication().server(ordinal).server_id = super::replication::server_id(donor);
@@ -82,11 +121,16 @@ impl Cluster {
         match task {
             "copy" => {
                 let donor = self.seeding.given[&ordinal];
-                self.seeding.copies.insert(ordinal, (mark.to_owned(), donor));
+                self.seeding
+                    .copies
+                    .insert(ordinal, (mark.to_owned(), donor));
                 "kubectl-mariadb: finished\n"
             }
             "place" => {
-                assert!(!self.engine.runs(ordinal), "a server runs on the data that is replaced");
+                assert!(
+                    !self.engine.runs(ordinal),
+                    "a server runs on the data that is replaced"
+                );
                 if let Some((made_by, donor)) = self.seeding.copies.remove(&ordinal) {
                     assert_eq!(made_by, mark, "the copy of another operation");
                     self.as_replication().clone_to(donor, ordinal);
@@ -101,12 +145,22 @@ impl Cluster {
     }
 
     /// Changes the finalizers of a pod.
-    pub(super) fn patch_pod(&mut self, name: &str, operations: &Value, dry_run: bool) -> Option<Value> {
-        let ordinal = *self.members.keys().find(|ordinal| self.pod(**ordinal) == name)?;
+    pub(super) fn patch_pod(
+        &mut self,
+        name: &str,
+        operations: &Value,
+        dry_run: bool,
+    ) -> Option<Value> {
+        let ordinal = *self
+            .members
+            .keys()
+            .find(|ordinal| self.pod(**ordinal) == name)?;
         let mut object = self.pod_object(ordinal)?;
         super::controller::apply(&mut object, operations)?;
         if !dry_run {
-            let parks = object["metadata"]["finalizers"].as_array().is_some_and(|names| !names.is_empty());
+            let parks = object["metadata"]["finalizers"]
+                .as_array()
+                .is_some_and(|names| !names.is_empty());
             if parks {
                 self.seeding.parked.insert(ordinal)
             } else {
@@ -119,13 +173,32 @@ impl Cluster {
 
 /// `master.info` of a replica, as 10.11 writes it.
 fn master_info(cluster: &Cluster, ordinal: u32) -> Option<String> {
-    let Engine::Gtid(replication) = &cluster.engine else { return None };
+    let Engine::Gtid(replication) = &cluster.engine else {
+        return None;
+    };
     let row = replication.channel_row(ordinal, |source| cluster.host(source))?;
-    let host = row.into_iter().find(|(column, _)| *column == "Master_Host")?.1;
-    let told = ["33", "binlog.000002", "344", host.as_str(), "repl", SECRET, "3306", "2"];
+    let host = row
+        .into_iter()
+        .find(|(column, _)| *column == "Master_Host")?
+        .1;
+    let told = [
+        "33",
+        "binlog.000002",
+        "344",
+        host.as_str(),
+        "repl",
+        SECRET,
+        "3306",
+        "2",
+    ];
     let encrypted = ["0", "", "", "", "", "", "0"];
     let rest = ["30.000", "", "0", "", "0", "", ""];
-    let end = ["using_gtid=2", "do_domain_ids=0", "ignore_domain_ids=0", "END_MARKER"];
+    let end = [
+        "using_gtid=2",
+        "do_domain_ids=0",
+        "ignore_domain_ids=0",
+        "END_MARKER",
+    ];
     let lines = [&told[..], &encrypted, &rest, &[""; 11], &end].concat();
     Some(lines.iter().flat_map(|line| [*line, "\n"]).collect())
 }
@@ -140,13 +213,27 @@ impl Shared {
             }
             script.push(line);
         }
-        assert!(script.iter().any(|line| line.contains("master.info")), "{script:?}");
-        let size = script.iter().find_map(|line| line.strip_prefix("size='")?.strip_suffix('\'')).expect("how much comes");
+        assert!(
+            script.iter().any(|line| line.contains("master.info")),
+            "{script:?}"
+        );
+        let size = script
+            .iter()
+            .find_map(|line| line.strip_prefix("size='")?.strip_suffix('\''))
+            .expect("how much comes");
         let (size, mut file) = (size.parse::<usize>().unwrap(), Vec::new());
-        while file.iter().map(|line: &String| line.len() + 1).sum::<usize>() < size {
+        while file
+            .iter()
+            .map(|line: &String| line.len() + 1)
+            .sum::<usize>()
+            < size
+        {
             file.push(exec.line().await.unwrap());
         }
-        assert!(file[3].starts_with(&set) && file[5] == SECRET && file.last().unwrap() == "END_MARKER", "{file:?}");
+        assert!(
+            file[3].starts_with(&set) && file[5] == SECRET && file.last().unwrap() == "END_MARKER",
+            "{file:?}"
+        );
         self.lock().cluster(&set).seeding.follows.push(ordinal);
         exec.stdout("kubectl-mariadb: done\n").await;
         exec.exit(0).await;
@@ -165,13 +252,20 @@ impl Shared {
     }
 
     /// In a server's own container: the file with its replication source.
-    pub(super) async fn tell_source(self, mut exec: Exec, set: String, ordinal: u32, script: &[String]) {
+    pub(super) async fn tell_source(
+        self,
+        mut exec: Exec,
+        set: String,
+        ordinal: u32,
+        script: &[String],
+    ) {
         let has = |words: &str| script.iter().any(|line| line.contains(words));
         assert!(has("master.info") && has("find_server"), "{script:?}");
         let (file, no_backup) = {
             let mut world = self.peek();
             let cluster = world.cluster(&set);
-            let file = master_info(cluster, ordinal).or_else(|| cluster.seeding.kept.get(&ordinal).cloned());
+            let file = master_info(cluster, ordinal)
+                .or_else(|| cluster.seeding.kept.get(&ordinal).cloned());
             let file = file.filter(|_| cluster.engine.runs(ordinal));
             (file, cluster.seeding.no_backup && has("mariadb-backup"))
         };
@@ -180,10 +274,14 @@ impl Shared {
             return exec.exit(1).await;
         }
         let Some(file) = file else {
-            exec.stderr("it has no master.info in /var/lib/mysql, so its replication source is unknown\n").await;
+            exec.stderr(
+                "it has no master.info in /var/lib/mysql, so its replication source is unknown\n",
+            )
+            .await;
             return exec.exit(1).await;
         };
-        exec.stdout(format!("{file}\nkubectl-mariadb: done\n")).await;
+        exec.stdout(format!("{file}\nkubectl-mariadb: done\n"))
+            .await;
         exec.exit(0).await;
     }
 
@@ -193,7 +291,10 @@ impl Shared {
             exec.stderr("the container has no mariadb-backup\n").await;
             return exec.exit(1).await;
         }
-        let to = script.iter().find_map(|line| line.strip_prefix("to='TCP4:10.0.9.")).expect("somewhere to send it");
+        let to = script
+            .iter()
+            .find_map(|line| line.strip_prefix("to='TCP4:10.0.9."))
+            .expect("somewhere to send it");
         let ordinal: u32 = to.split(':').next().unwrap().parse().unwrap();
         {
             let mut world = self.lock();
@@ -201,7 +302,10 @@ impl Shared {
             // The replica of a primary keeps its own account.
             let is_primary = !cluster.as_replication().follows(donor);
             let seeding = &mut cluster.seeding;
-            assert!(is_primary || seeding.follows.contains(&ordinal), "it would have no replication source");
+            assert!(
+                is_primary || seeding.follows.contains(&ordinal),
+                "it would have no replication source"
+            );
             seeding.given.insert(ordinal, donor);
         }
         exec.stdout("kubectl-mariadb: done\n").await;

@@ -61,12 +61,18 @@ impl Volumes {
     pub fn tell(&self, ordinal: u32, claim: &mut Value) {
         let (asked, has) = self.size(ordinal);
         claim["spec"]["resources"] = json!({ "requests": { "storage": format!("{asked}Gi") } });
-        claim["spec"]["accessModes"] = json!([if self.one_pod { "ReadWriteOncePod" } else { "ReadWriteOnce" }]);
+        claim["spec"]["accessModes"] = json!([if self.one_pod {
+            "ReadWriteOncePod"
+        } else {
+            "ReadWriteOnce"
+        }]);
         claim["status"]["capacity"] = json!({ "storage": format!("{has}Gi") });
         if self.infeasible == Some(ordinal) && asked > has {
-            claim["status"]["allocatedResourceStatuses"] = json!({ "storage": "ControllerResizeInfeasible" });
+            claim["status"]["allocatedResourceStatuses"] =
+                json!({ "storage": "ControllerResizeInfeasible" });
         } else if self.growing.contains(&ordinal) {
-            claim["status"]["conditions"] = json!([{ "type": "FileSystemResizePending", "status": "True" }]);
+            claim["status"]["conditions"] =
+                json!([{ "type": "FileSystemResizePending", "status": "True" }]);
         }
     }
 
@@ -102,25 +108,45 @@ pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Opt
     if (asked.verb, asked.resource.as_str()) == ("list", "persistentvolumeclaims") {
         world.clusters.iter_mut().for_each(grow);
     }
-    let ("persistentvolumeclaims", Some(name)) = (asked.resource.as_str(), asked.name.as_deref()) else { return None };
+    let ("persistentvolumeclaims", Some(name)) = (asked.resource.as_str(), asked.name.as_deref())
+    else {
+        return None;
+    };
     if (asked.verb, name) == ("get", "backups") {
-        return Some(Answer::Json(super::backups::claim(asked.namespace.as_deref().unwrap_or_default())));
+        return Some(Answer::Json(super::backups::claim(
+            asked.namespace.as_deref().unwrap_or_default(),
+        )));
     }
     let (set, ordinal) = name.strip_prefix("data-")?.rsplit_once('-')?;
     let ordinal: u32 = ordinal.parse().ok()?;
-    let cluster = world.clusters.iter_mut().find(|cluster| cluster.name == set)?;
+    let cluster = world
+        .clusters
+        .iter_mut()
+        .find(|cluster| cluster.name == set)?;
     match asked.verb {
         "patch" => {
             let operations: Value = serde_json::from_slice(&request.body).unwrap();
-            Some(patch(cluster, name, ordinal, &operations, request.query("dryRun").is_some()))
+            Some(patch(
+                cluster,
+                name,
+                ordinal,
+                &operations,
+                request.query("dryRun").is_some(),
+            ))
         }
         _ => None,
     }
 }
 
 /// One step of the driver and the kubelet per read.
-fn grow(Cluster { volumes, members, .. }: &mut Cluster) {
-    volumes.growing.retain(|ordinal| matches!(members[ordinal].pod, Pod::Absent));
+fn grow(
+    Cluster {
+        volumes, members, ..
+    }: &mut Cluster,
+) {
+    volumes
+        .growing
+        .retain(|ordinal| matches!(members[ordinal].pod, Pod::Absent));
     for (ordinal, (asked, has)) in &mut volumes.sizes {
         if asked > has && ![volumes.stuck, volumes.infeasible].contains(&Some(*ordinal)) {
             *has = *asked;
@@ -129,9 +155,18 @@ fn grow(Cluster { volumes, members, .. }: &mut Cluster) {
     }
 }
 
-fn patch(cluster: &mut Cluster, name: &str, ordinal: u32, operations: &Value, dry_run: bool) -> Answer {
+fn patch(
+    cluster: &mut Cluster,
+    name: &str,
+    ordinal: u32,
+    operations: &Value,
+    dry_run: bool,
+) -> Answer {
     let claims = cluster.claims();
-    let Some(before) = claims.iter().find(|claim| claim["metadata"]["name"] == name) else {
+    let Some(before) = claims
+        .iter()
+        .find(|claim| claim["metadata"]["name"] == name)
+    else {
         return Answer::error(404, format!("persistentvolumeclaims \"{name}\" not found"));
     };
     let mut tests = 0;
@@ -139,16 +174,32 @@ fn patch(cluster: &mut Cluster, name: &str, ordinal: u32, operations: &Value, dr
         let path = operation["path"].as_str().unwrap();
         match operation["op"].as_str().unwrap() {
             "test" if before.pointer(path) != Some(&operation["value"]) => {
-                return Answer::error(422, "the server rejected our request due to an error in our request");
+                return Answer::error(
+                    422,
+                    "the server rejected our request due to an error in our request",
+                );
             }
             "test" => tests += 1,
             "replace" => {
-                assert_eq!((path, tests), ("/spec/resources/requests/storage", 2), "a size is changed only as it was seen");
+                assert_eq!(
+                    (path, tests),
+                    ("/spec/resources/requests/storage", 2),
+                    "a size is changed only as it was seen"
+                );
                 if !cluster.volumes.expands {
                     let words = "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize";
-                    return Answer::error(403, format!("persistentvolumeclaims \"{name}\" is forbidden: {words}"));
+                    return Answer::error(
+                        403,
+                        format!("persistentvolumeclaims \"{name}\" is forbidden: {words}"),
+                    );
                 }
-                let size: u64 = operation["value"].as_str().unwrap().strip_suffix("Gi").unwrap().parse().unwrap();
+                let size: u64 = operation["value"]
+                    .as_str()
+                    .unwrap()
+                    .strip_suffix("Gi")
+                    .unwrap()
+                    .parse()
+                    .unwrap();
                 let has = cluster.volumes.size(ordinal).1;
                 if !dry_run {
                     cluster.volumes.sizes.insert(ordinal, (size, has));

@@ -19,7 +19,8 @@ pub struct Told(BTreeMap<(String, u64), BTreeMap<String, Value>>);
 
 impl Told {
     pub fn note(&mut self, request: &Request, version: u64, objects: &[Value]) {
-        self.0.insert((key(request), version), by_name(objects.to_vec()));
+        self.0
+            .insert((key(request), version), by_name(objects.to_vec()));
     }
 
     /// As etcd after a compaction.
@@ -31,12 +32,25 @@ impl Told {
 /// The question without what differs between a list and the watch that follows it.
 fn key(request: &Request) -> String {
     let part = |name: &str| request.query(name).unwrap_or_default().to_owned();
-    format!("{} {} {}", request.path, part("labelSelector"), part("fieldSelector"))
+    format!(
+        "{} {} {}",
+        request.path,
+        part("labelSelector"),
+        part("fieldSelector")
+    )
 }
 
 fn by_name(objects: Vec<Value>) -> BTreeMap<String, Value> {
-    let name = |object: &Value| format!("{}/{}", object["metadata"]["namespace"], object["metadata"]["name"]);
-    objects.into_iter().map(|object| (name(&object), object)).collect()
+    let name = |object: &Value| {
+        format!(
+            "{}/{}",
+            object["metadata"]["namespace"], object["metadata"]["name"]
+        )
+    };
+    objects
+        .into_iter()
+        .map(|object| (name(&object), object))
+        .collect()
 }
 
 fn line(kind: &str, mut object: Value, version: u64) -> Bytes {
@@ -45,14 +59,19 @@ fn line(kind: &str, mut object: Value, version: u64) -> Bytes {
 }
 
 fn expired() -> Bytes {
-    let status =
-        json!({ "kind": "Status", "status": "Failure", "code": 410, "reason": "Expired", "message": "too old resource version" });
-    Bytes::from(format!("{}\n", json!({ "type": "ERROR", "object": status })))
+    let status = json!({ "kind": "Status", "status": "Failure", "code": 410, "reason": "Expired", "message": "too old resource version" });
+    Bytes::from(format!(
+        "{}\n",
+        json!({ "type": "ERROR", "object": status })
+    ))
 }
 
 /// The watch that a request asks for.
 pub fn answer(shared: &Shared, world: &World, asked: &Asked, request: &Request) -> Answer {
-    let from: u64 = request.query("resourceVersion").and_then(|version| version.parse().ok()).unwrap_or(0);
+    let from: u64 = request
+        .query("resourceVersion")
+        .and_then(|version| version.parse().ok())
+        .unwrap_or(0);
     let (sender, receiver) = mpsc::channel(64);
     match world.told.0.get(&(key(request), from)) {
         None => {
@@ -97,9 +116,14 @@ struct Watch {
 impl Watch {
     async fn run(mut self) {
         let mut changed = self.shared.changes();
-        let seconds = self.request.query("timeoutSeconds").and_then(|text| text.parse().ok()).unwrap_or(300);
+        let seconds = self
+            .request
+            .query("timeoutSeconds")
+            .and_then(|text| text.parse().ok())
+            .unwrap_or(300);
         let mut end = std::pin::pin!(tokio::time::sleep(Duration::from_secs(seconds)));
-        let mut bookmarks = tokio::time::interval_at(tokio::time::Instant::now() + BOOKMARK, BOOKMARK);
+        let mut bookmarks =
+            tokio::time::interval_at(tokio::time::Instant::now() + BOOKMARK, BOOKMARK);
         loop {
             for news in self.news() {
                 let last = news.is_err();
@@ -135,14 +159,18 @@ impl Watch {
         if world.expiries != self.expiries {
             return vec![Ok(expired())];
         }
-        let objects = world.objects(&self.group, &self.resource, self.namespace.as_deref()).unwrap_or_default();
+        let objects = world
+            .objects(&self.group, &self.resource, self.namespace.as_deref())
+            .unwrap_or_default();
         let objects = selected(objects, &self.request);
         let now = by_name(objects.clone());
         let mut news = Vec::new();
         for (name, object) in &now {
             match self.before.get(name) {
                 None => news.push(Ok(line("ADDED", object.clone(), version))),
-                Some(old) if old != object => news.push(Ok(line("MODIFIED", object.clone(), version))),
+                Some(old) if old != object => {
+                    news.push(Ok(line("MODIFIED", object.clone(), version)))
+                }
                 Some(_) => {}
             }
         }

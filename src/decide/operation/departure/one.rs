@@ -55,28 +55,53 @@ impl Departure {
     /// `None`: it is not being deleted, or no server runs in it.
     pub(super) fn new(seen: &Snapshot, member: &Member) -> Option<Self> {
         let pod = member.pod.as_ref()?;
-        let (deadline, grace) = (pod.deletion?, pod.deletion_grace.filter(|grace| *grace > 0)?);
+        let (deadline, grace) = (
+            pod.deletion?,
+            pod.deletion_grace.filter(|grace| *grace > 0)?,
+        );
         // A container that waits for its next start has no server to stop.
         let state = &database(seen, member)?.state;
-        let ran = matches!(state, ContainerState::Running { .. } | ContainerState::Terminated(_));
+        let ran = matches!(
+            state,
+            ContainerState::Running { .. } | ContainerState::Terminated(_)
+        );
         let (pod, uid, since) = (pod.name.clone(), pod.uid.clone(), seen.taken);
-        ran.then_some(Self { pod, uid, deadline, grace, since, end: None, apart: false, gone: None, told: false })
+        ran.then_some(Self {
+            pod,
+            uid,
+            deadline,
+            grace,
+            since,
+            end: None,
+            apart: false,
+            gone: None,
+            told: false,
+        })
     }
 
     /// Adds what another check shows.
     pub(super) fn observed_at(&mut self, seen: &Snapshot, member: &Member, pod: &Pod) {
         // The kubelet removes a pod that has ended with a grace period of 0.
-        if let (Some(deadline), Some(grace)) = (pod.deletion, pod.deletion_grace.filter(|grace| *grace > 0)) {
+        if let (Some(deadline), Some(grace)) =
+            (pod.deletion, pod.deletion_grace.filter(|grace| *grace > 0))
+        {
             (self.deadline, self.grace) = (deadline, grace);
         }
         let unresponsive = |pod: &Pod| {
             let nodes = seen.objects.nodes.known().ok()?;
-            let node = nodes.iter().find(|node| Some(&node.name) == pod.node.as_ref())?;
+            let node = nodes
+                .iter()
+                .find(|node| Some(&node.name) == pod.node.as_ref())?;
             (node.ready != NodeReady::Yes).then_some(())
         };
         self.apart |= pod.grace != Some(self.grace) || unresponsive(pod).is_some();
-        if let Some(ContainerState::Terminated(end)) = database(seen, member).map(|container| &container.state) {
-            self.end = Some(ServerEnd { exit_code: end.exit_code, reason: end.reason.clone() });
+        if let Some(ContainerState::Terminated(end)) =
+            database(seen, member).map(|container| &container.state)
+        {
+            self.end = Some(ServerEnd {
+                exit_code: end.exit_code,
+                reason: end.reason.clone(),
+            });
         }
     }
 
@@ -89,13 +114,18 @@ impl Departure {
             // The local clock may differ from the API server's: only the time that has passed on it counts.
             None => taken.as_second() - self.since.as_second(),
         };
-        self.gone = Some(Gone { after_seconds, late: after_seconds >= grace });
+        self.gone = Some(Gone {
+            after_seconds,
+            late: after_seconds >= grace,
+        });
     }
 
     /// Whether it was killed at the end of its grace period, as far as was seen.
     pub(super) fn outstayed(&self) -> bool {
         let killed = |end: &ServerEnd| end.exit_code == KILLED && end.reason != "OOMKilled";
-        !self.apart && self.gone.is_some_and(|gone| gone.late) && self.end.as_ref().is_none_or(killed)
+        !self.apart
+            && self.gone.is_some_and(|gone| gone.late)
+            && self.end.as_ref().is_none_or(killed)
     }
 
     /// In words that follow the name of the pod.

@@ -16,7 +16,10 @@ use crate::model::snapshot::Snapshot;
 
 /// The operator whose `MariaDB` object owns the StatefulSet.
 fn owner(seen: &Snapshot) -> Option<&Operator> {
-    seen.objects.manager.operator().filter(|operator| operator.owns)
+    seen.objects
+        .manager
+        .operator()
+        .filter(|operator| operator.owns)
 }
 
 /// Spec and status of that object. `None`: there is none, or it could not be read.
@@ -64,7 +67,13 @@ pub fn declared_mode(seen: &Snapshot) -> Option<ClusterMode> {
 #[must_use]
 pub fn grace_period_field(seen: &Snapshot) -> String {
     match view(seen) {
-        Some(view) => format!("spec.terminationGracePeriodSeconds of MariaDB {}, if its version supports that", view.name),
-        None => format!("spec.template.spec.terminationGracePeriodSeconds of StatefulSet {}", seen.target.name),
+        Some(view) => format!(
+            "spec.terminationGracePeriodSeconds of MariaDB {}, if its version supports that",
+            view.name
+        ),
+        None => format!(
+            "spec.template.spec.terminationGracePeriodSeconds of StatefulSet {}",
+            seen.target.name
+        ),
     }
 }

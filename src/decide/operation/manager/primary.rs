@@ -20,16 +20,40 @@ impl Formation {
     /// the lowest ordinal (safety D3). Otherwise the operator would fail over during the restart, and an acknowledged row may be on no
     /// other server yet.
     #[must_use]
-    pub fn moved_off(self, seen: &Snapshot, ordinal: Ordinal, due: &[Ordinal]) -> Option<(Self, Step)> {
-        let Self::Replication { primary, .. } = self else { return None };
+    pub fn moved_off(
+        self,
+        seen: &Snapshot,
+        ordinal: Ordinal,
+        due: &[Ordinal],
+    ) -> Option<(Self, Step)> {
+        let Self::Replication { primary, .. } = self else {
+            return None;
+        };
         view(seen).filter(|_| primary == ordinal)?;
-        let mut others: Vec<Ordinal> = seen.objects.stateful_set.wanted().filter(|other| *other != ordinal).collect();
+        let mut others: Vec<Ordinal> = seen
+            .objects
+            .stateful_set
+            .wanted()
+            .filter(|other| *other != ordinal)
+            .collect();
         others.sort_by_key(|other| (due.contains(other), *other));
         let to = *others.first()?;
         let (pod, from) = (seen.pod_name(to), seen.pod_name(ordinal));
-        let say = format!("have mariadb-operator promote {pod}, because the primary {from} is replaced next");
-        let step = Step::new(format!("make {pod} the primary"), say, Action::MovePrimary { to });
-        Some((Self::Replication { primary: to, writable: true }, step))
+        let say = format!(
+            "have mariadb-operator promote {pod}, because the primary {from} is replaced next"
+        );
+        let step = Step::new(
+            format!("make {pod} the primary"),
+            say,
+            Action::MovePrimary { to },
+        );
+        Some((
+            Self::Replication {
+                primary: to,
+                writable: true,
+            },
+            step,
+        ))
     }
 
     /// The warning before mariadb-operator moves the primary. It first makes the new primary writable, and then sets the replicas to the
@@ -49,42 +73,77 @@ impl Formation {
     /// A restarted replica of mariadb-operator that is writable, because its configuration does not say read-only. The operator makes it
     /// read-only if it checks before replication runs, and otherwise never (25.10.4, seen: writable for six minutes, until the test ended).
     pub fn closing(self, seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Step> {
-        let Self::Replication { primary, writable } = self else { return None };
+        let Self::Replication { primary, writable } = self else {
+            return None;
+        };
         let view = view(seen)?;
         // A server that is about to be promoted stays writable.
-        let settled =
-            view.status.current_primary_index == Some(primary) && view.spec.primary_index.is_none_or(|index| index == primary);
-        let stands = settled && lead_to(seen, primary).is_ok() && leads(seen, primary, writable).is_ok();
-        let is_writable =
-            |ordinal: &Ordinal| server(seen, *ordinal).is_some_and(|server| !server.read_only && !server.channels.is_empty());
-        let ordinal = seen
-            .objects
-            .stateful_set
-            .wanted()
-            .find(|ordinal| stands && *ordinal != primary && restarted(ordinal) && is_writable(ordinal))?;
+        let settled = view.status.current_primary_index == Some(primary)
+            && view.spec.primary_index.is_none_or(|index| index == primary);
+        let stands =
+            settled && lead_to(seen, primary).is_ok() && leads(seen, primary, writable).is_ok();
+        let is_writable = |ordinal: &Ordinal| {
+            server(seen, *ordinal)
+                .is_some_and(|server| !server.read_only && !server.channels.is_empty())
+        };
+        let ordinal = seen.objects.stateful_set.wanted().find(|ordinal| {
+            stands && *ordinal != primary && restarted(ordinal) && is_writable(ordinal)
+        })?;
         let pod = seen.pod_name(ordinal);
-        let say = format!("make {pod} read-only: it is a replica, and mariadb-operator has not done that since its restart");
-        Some(Step { unasked: true, ..Step::new(format!("close {pod}"), say, Action::MakeReadOnly { ordinal }) })
+        let say = format!(
+            "make {pod} read-only: it is a replica, and mariadb-operator has not done that since its restart"
+        );
+        Some(Step {
+            unasked: true,
+            ..Step::new(
+                format!("close {pod}"),
+                say,
+                Action::MakeReadOnly { ordinal },
+            )
+        })
     }
 }
 
 /// The `rpl_semi_sync_master_timeout` of a server that has to be lowered before the operator promotes it.
 #[must_use]
 pub fn waits(seen: &Snapshot, ordinal: Ordinal) -> Option<u64> {
-    server(seen, ordinal)?.semi_sync_timeout_ms.filter(|now| *now > BRIEF)
+    server(seen, ordinal)?
+        .semi_sync_timeout_ms
+        .filter(|now| *now > BRIEF)
 }
 
 /// Restores the variable where the plugin was killed before it did. The operator gives all servers the same value.
 pub fn waits_again(seen: &Snapshot) -> Option<Step> {
     let view = view(seen)?;
-    if view.spec.primary_index.is_some_and(|wanted| Some(wanted) != view.status.current_primary_index) {
+    if view
+        .spec
+        .primary_index
+        .is_some_and(|wanted| Some(wanted) != view.status.current_primary_index)
+    {
         return None;
     }
     let ordinals = || seen.objects.stateful_set.wanted();
-    let milliseconds = ordinals().filter_map(|ordinal| waits(seen, ordinal)).max()?;
-    let is_lowered = |ordinal: &Ordinal| server(seen, *ordinal).is_some_and(|server| server.semi_sync_timeout_ms == Some(BRIEF));
+    let milliseconds = ordinals()
+        .filter_map(|ordinal| waits(seen, ordinal))
+        .max()?;
+    let is_lowered = |ordinal: &Ordinal| {
+        server(seen, *ordinal).is_some_and(|server| server.semi_sync_timeout_ms == Some(BRIEF))
+    };
     let ordinal = ordinals().find(is_lowered)?;
-    let id = format!("restore rpl_semi_sync_master_timeout of {}", seen.pod_name(ordinal));
+    let id = format!(
+        "restore rpl_semi_sync_master_timeout of {}",
+        seen.pod_name(ordinal)
+    );
     let say = format!("{id}: set it back to {milliseconds} ms");
-    Some(Step { unasked: true, ..Step::new(id, say, Action::Acknowledge { ordinal, milliseconds }) })
+    Some(Step {
+        unasked: true,
+        ..Step::new(
+            id,
+            say,
+            Action::Acknowledge {
+                ordinal,
+                milliseconds,
+            },
+        )
+    })
 }

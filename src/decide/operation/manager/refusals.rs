@@ -22,22 +22,45 @@ pub fn scale(seen: &Snapshot, now: Range, replicas: u32) -> Option<Refusal> {
     }
     let name = &seen.target.name;
     let because = match view.spec.mode {
-        ClusterMode::Galera => "mariadb-operator adds or removes all members at once, and then restarts the others".to_owned(),
-        ClusterMode::Replication => "mariadb-operator requires at least two servers for replication".to_owned(),
-        ClusterMode::Standalone => "the MariaDB object defines a single server without replication".to_owned(),
+        ClusterMode::Galera => {
+            "mariadb-operator adds or removes all members at once, and then restarts the others"
+                .to_owned()
+        }
+        ClusterMode::Replication => {
+            "mariadb-operator requires at least two servers for replication".to_owned()
+        }
+        ClusterMode::Standalone => {
+            "the MariaDB object defines a single server without replication".to_owned()
+        }
     };
     let summary = format!("mariadb-operator scales {name} itself, and not one member at a time");
     let refusal = Refusal::new(&rules::OPERATOR_SCALES, summary).because([because]);
     let refusal = refusal.because(obstacles(seen, view, now, replicas));
-    let Some((replicas, even)) = asked(view, now, replicas) else { return Some(refusal.plugin(&format!("status {name}"))) };
-    let even = if even { ",\"replicasAllowEvenNumber\":true" } else { "" };
+    let Some((replicas, even)) = asked(view, now, replicas) else {
+        return Some(refusal.plugin(&format!("status {name}")));
+    };
+    let even = if even {
+        ",\"replicasAllowEvenNumber\":true"
+    } else {
+        ""
+    };
     let patch = format!("{{\"spec\":{{\"replicas\":{replicas}{even}}}}}");
-    Some(refusal.kubectl(&format!("patch mariadbs.{} {} --type=merge -p {patch}", view.group.name(), view.name)))
+    Some(refusal.kubectl(&format!(
+        "patch mariadbs.{} {} --type=merge -p {patch}",
+        view.group.name(),
+        view.name
+    )))
 }
 
 /// The number of replicas to request from the operator, and whether an even number must be allowed. `None`: it would refuse.
 fn asked(view: &OperatorView, now: Range, replicas: u32) -> Option<(u32, bool)> {
-    if replicas < 2 || replicas == now.replicas || view.spec.primary_index.is_some_and(|primary| primary.0 >= replicas) {
+    if replicas < 2
+        || replicas == now.replicas
+        || view
+            .spec
+            .primary_index
+            .is_some_and(|primary| primary.0 >= replicas)
+    {
         return None;
     }
     match view.spec.mode {
@@ -49,20 +72,43 @@ fn asked(view: &OperatorView, now: Range, replicas: u32) -> Option<(u32, bool)> 
 fn obstacles(seen: &Snapshot, view: &OperatorView, now: Range, replicas: u32) -> Vec<String> {
     let mut obstacles = Vec::new();
     if view.spec.suspended {
-        obstacles.push("spec.suspend of the MariaDB object: true, so the operator does nothing now".to_owned());
+        obstacles.push(
+            "spec.suspend of the MariaDB object: true, so the operator does nothing now".to_owned(),
+        );
     }
     if replicas < 2 && view.spec.mode != ClusterMode::Standalone {
-        obstacles.push(format!("mariadb-operator refuses `replicas: {replicas}` for a cluster"));
+        obstacles.push(format!(
+            "mariadb-operator refuses `replicas: {replicas}` for a cluster"
+        ));
     }
-    if let Some(primary) = view.spec.primary_index.filter(|primary| primary.0 >= replicas && replicas > 0) {
-        obstacles.push(format!("the primary {} would be removed: mariadb-operator refuses that", seen.pod_name(primary)));
+    if let Some(primary) = view
+        .spec
+        .primary_index
+        .filter(|primary| primary.0 >= replicas && replicas > 0)
+    {
+        obstacles.push(format!(
+            "the primary {} would be removed: mariadb-operator refuses that",
+            seen.pod_name(primary)
+        ));
     }
     let set = &seen.objects.stateful_set;
-    let stale = seen.objects.claims.known().into_iter().flatten().filter(|claim| {
-        let ordinal = set.ordinal_of_claim(&claim.name);
-        ordinal.is_some_and(|ordinal| (now.end()..now.with(replicas).end()).contains(&ordinal.0))
-    });
-    obstacles.extend(stale.map(|claim| format!("PVC {} already exists: it would be reused as it is", claim.name)));
+    let stale = seen
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter(|claim| {
+            let ordinal = set.ordinal_of_claim(&claim.name);
+            ordinal
+                .is_some_and(|ordinal| (now.end()..now.with(replicas).end()).contains(&ordinal.0))
+        });
+    obstacles.extend(stale.map(|claim| {
+        format!(
+            "PVC {} already exists: it would be reused as it is",
+            claim.name
+        )
+    }));
     obstacles
 }
 
@@ -72,17 +118,25 @@ pub fn failover(seen: &Snapshot, from: Ordinal) -> Option<Refusal> {
     let (name, pod) = (&seen.target.name, seen.pod_name(from));
     let refusal = |summary: String| Refusal::new(&rules::OWNED, summary).because([view.says()]);
     if view.spec.suspended {
-        let summary = format!("mariadb-operator is suspended for {name}: it would replace {pod} as the primary otherwise");
+        let summary = format!(
+            "mariadb-operator is suspended for {name}: it would replace {pod} as the primary otherwise"
+        );
         return Some(refusal(summary).plugin(&format!("unsuspend {name}")));
     }
     if view.spec.auto_failover == Some(true) {
-        let summary = format!("mariadb-operator replaces {pod} as the primary by itself (autoFailover)");
+        let summary =
+            format!("mariadb-operator replaces {pod} as the primary by itself (autoFailover)");
         return Some(refusal(summary).plugin(&format!("status {name} --watch")));
     }
     let group = view.group.name();
     let change = r#"{"spec":{"replication":{"primary":{"autoFailover":true}}}}"#;
-    let summary = format!("only mariadb-operator can replace {pod} as the primary, and autoFailover is not enabled");
-    Some(refusal(summary).kubectl(&format!("patch mariadbs.{group} {} --type=merge -p {change}", view.name)))
+    let summary = format!(
+        "only mariadb-operator can replace {pod} as the primary, and autoFailover is not enabled"
+    );
+    Some(refusal(summary).kubectl(&format!(
+        "patch mariadbs.{group} {} --type=merge -p {change}",
+        view.name
+    )))
 }
 
 /// The StatefulSet has a controller that cannot be suspended, or its object cannot be read.
@@ -91,14 +145,24 @@ pub fn owned(goal: Goal, seen: &Snapshot) -> Option<Refusal> {
     let owner = seen.objects.stateful_set.owner.as_ref()?;
     let (kind, owner) = (&owner.kind, &owner.name);
     let because = format!("ownerReferences of the StatefulSet: {kind} {owner}");
-    match seen.objects.manager.operator().map(|operator| (&operator.view, operator.owns)) {
+    match seen
+        .objects
+        .manager
+        .operator()
+        .map(|operator| (&operator.view, operator.owns))
+    {
         Some((Fact::Known(view), true)) => view.deletion.map(|at| {
             let summary = format!("MariaDB {owner} is being deleted, and {name} with it");
-            Refusal::new(&rules::GOING, summary).because([format!("metadata.deletionTimestamp of MariaDB {owner}: {at}")])
+            Refusal::new(&rules::GOING, summary).because([format!(
+                "metadata.deletionTimestamp of MariaDB {owner}: {at}"
+            )])
         }),
         Some((Fact::Unknown(why), _)) => {
             let summary = format!("{name} belongs to {kind} {owner}, which cannot be read");
-            Some(Refusal::new(&rules::OWNED, summary).because([because, format!("{kind} {owner}: {why}")]))
+            Some(
+                Refusal::new(&rules::OWNED, summary)
+                    .because([because, format!("{kind} {owner}: {why}")]),
+            )
         }
         _ => {
             let summary = format!(
@@ -115,18 +179,27 @@ pub fn expansion(seen: &Snapshot, size: &Quantity) -> Option<Refusal> {
     let (set, name) = (&seen.objects.stateful_set, &seen.target.name);
     if let Some(operator) = owner(seen) {
         let (object, group) = (&operator.name, operator.group.name());
-        let summary = format!("the size of the volumes of {name} is set in MariaDB {object}: mariadb-operator expands them");
+        let summary = format!(
+            "the size of the volumes of {name} is set in MariaDB {object}: mariadb-operator expands them"
+        );
         let patch = format!("{{\"spec\":{{\"storage\":{{\"size\":\"{size}\"}}}}}}");
         return Some(
             Refusal::new(&SIZE_OF_OPERATOR, summary)
-                .because([format!("ownerReferences of the StatefulSet: MariaDB {object}")])
-                .kubectl(&format!("patch mariadbs.{group} {object} --type merge -p {patch}")),
+                .because([format!(
+                    "ownerReferences of the StatefulSet: MariaDB {object}"
+                )])
+                .kubectl(&format!(
+                    "patch mariadbs.{group} {object} --type merge -p {patch}"
+                )),
         );
     }
     let owner = set.owner.as_ref()?;
     let (kind, object) = (&owner.kind, &owner.name);
-    let summary = format!("{name} belongs to {kind} {object}, which may set the size of its volumes");
-    Some(Refusal::new(&rules::OWNED, summary).because([format!("ownerReferences of the StatefulSet: {kind} {object}")]))
+    let summary =
+        format!("{name} belongs to {kind} {object}, which may set the size of its volumes");
+    Some(Refusal::new(&rules::OWNED, summary).because([format!(
+        "ownerReferences of the StatefulSet: {kind} {object}"
+    )]))
 }
 
 /// The operator is about to add members, which would use left-over volumes.
@@ -134,7 +207,9 @@ pub fn expansion(seen: &Snapshot, size: &Quantity) -> Option<Refusal> {
 /// # Errors
 /// Its object is unknown.
 pub fn pruning(seen: &Snapshot) -> Result<Option<Refusal>, Why> {
-    let Some(operator) = owner(seen) else { return Ok(None) };
+    let Some(operator) = owner(seen) else {
+        return Ok(None);
+    };
     let (name, replicas) = (&seen.target.name, seen.objects.stateful_set.replicas);
     let wanted = operator.view.known().map_err(Clone::clone)?.spec.replicas;
     Ok((wanted > replicas).then(|| {

@@ -17,22 +17,30 @@ use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, OperatorView, Steering};
 use crate::model::snapshot::Snapshot;
 
-use super::steering::{PASS, giving_back, is_lost_to, left, next, stands_still, suspend, switch_left};
+use super::steering::{
+    PASS, giving_back, is_lost_to, left, next, stands_still, suspend, switch_left,
+};
 use super::view;
 
 pub fn begin(goal: Goal, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
     let name = &seen.target.name;
     let Some(view) = view(seen) else {
-        let summary = format!("no mariadb-operator manages {name}: there is nothing to {}", goal.verb());
-        return Ok(Beginning::Refuse(Refusal::new(&rules::NOT_THIS_KIND, summary)));
+        let summary = format!(
+            "no mariadb-operator manages {name}: there is nothing to {}",
+            goal.verb()
+        );
+        return Ok(Beginning::Refuse(Refusal::new(
+            &rules::NOT_THIS_KIND,
+            summary,
+        )));
     };
     match goal {
-        Goal::Suspend if view.spec.suspended && view.status.is_suspended() => {
-            Ok(Beginning::Nothing(format!("mariadb-operator is suspended for {name} already")))
-        }
-        Goal::Unsuspend if !view.spec.suspended => {
-            Ok(Beginning::Nothing(format!("mariadb-operator is not suspended for {name}")))
-        }
+        Goal::Suspend if view.spec.suspended && view.status.is_suspended() => Ok(
+            Beginning::Nothing(format!("mariadb-operator is suspended for {name} already")),
+        ),
+        Goal::Unsuspend if !view.spec.suspended => Ok(Beginning::Nothing(format!(
+            "mariadb-operator is not suspended for {name}"
+        ))),
         Goal::Unsuspend => Ok(match gate(seen, view, stopped) {
             Some(refusal) => Beginning::Refuse(refusal),
             None => Beginning::of(seen, ()),
@@ -51,8 +59,10 @@ impl Procedure for Suspending {
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
         let name = &seen.target.name;
-        Completion::new(format!("mariadb-operator is suspended for {name} until `kubectl mariadb unsuspend {name}`."))
-            .plugin(&format!("unsuspend {name}"))
+        Completion::new(format!(
+            "mariadb-operator is suspended for {name} until `kubectl mariadb unsuspend {name}`."
+        ))
+        .plugin(&format!("unsuspend {name}"))
     }
 }
 
@@ -65,7 +75,10 @@ impl Procedure for Unsuspending {
     }
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        Completion::new(format!("mariadb-operator manages {} again, and reports that it is ready.", seen.target.name))
+        Completion::new(format!(
+            "mariadb-operator manages {} again, and reports that it is ready.",
+            seen.target.name
+        ))
     }
 }
 
@@ -75,33 +88,61 @@ fn required(seen: &Snapshot) -> Result<&OperatorView, Why> {
 
 fn suspending(seen: &Snapshot, view: &OperatorView) -> Decision {
     if !view.spec.suspended {
-        return Decision::Go(Plan { steps: vec![suspend(view)], notes: not_a_stop(seen), ..Plan::default() });
+        return Decision::Go(Plan {
+            steps: vec![suspend(view)],
+            notes: not_a_stop(seen),
+            ..Plan::default()
+        });
     }
     stands_still(view).map_or_else(|why| wait(why, PASS), |()| Decision::Done)
 }
 
 fn unsuspending(seen: &Snapshot, view: &OperatorView, memo: &Memo) -> Decision {
-    let last = Steering { suspended: false, force: None, ..Steering::of(view) };
+    let last = Steering {
+        suspended: false,
+        force: None,
+        ..Steering::of(view)
+    };
     if view.spec.suspended {
         if let Some(refusal) = gate(seen, view, None) {
             return Decision::Refuse(refusal);
         }
         let steps = giving_back(seen, view, last, memo.range);
-        return Decision::Go(Plan { steps, notes: fires(seen, view), ..Plan::default() });
+        return Decision::Go(Plan {
+            steps,
+            notes: fires(seen, view),
+            ..Plan::default()
+        });
     }
     if let Some(why) = left(seen, view, &last) {
         return wait(why, JOIN);
     }
     let steps = next(seen, view, last, memo.range);
     if !steps.is_empty() {
-        return Decision::Go(Plan { steps, ..Plan::default() });
+        return Decision::Go(Plan {
+            steps,
+            ..Plan::default()
+        });
     }
     match view.status.condition("Ready") {
         Some(ready) if ready.holds == Some(true) => Decision::Done,
         // In maintenance mode with `cordon`, the cluster never becomes Ready.
-        Some(ready) if ready.reason == "Cordoned" && view.maintenance().is_some_and(|mode| mode.cordon) => Decision::Done,
-        Some(ready) => wait(format!("the condition Ready of MariaDB {} is {ready}", view.name), JOIN),
-        None => wait(format!("mariadb-operator has not reported the state of {} yet", view.name), JOIN),
+        Some(ready)
+            if ready.reason == "Cordoned" && view.maintenance().is_some_and(|mode| mode.cordon) =>
+        {
+            Decision::Done
+        }
+        Some(ready) => wait(
+            format!("the condition Ready of MariaDB {} is {ready}", view.name),
+            JOIN,
+        ),
+        None => wait(
+            format!(
+                "mariadb-operator has not reported the state of {} yet",
+                view.name
+            ),
+            JOIN,
+        ),
     }
 }
 
@@ -120,7 +161,11 @@ fn fires(seen: &Snapshot, view: &OperatorView) -> Vec<String> {
     if let (Some(wanted), Some(current)) = (wanted, current)
         && wanted != current
     {
-        notes.push(format!("It then moves the primary from {} to {}.", seen.pod_name(current), seen.pod_name(wanted)));
+        notes.push(format!(
+            "It then moves the primary from {} to {}.",
+            seen.pod_name(current),
+            seen.pod_name(wanted)
+        ));
     }
     if let Some(mode) = view.spec.maintenance.filter(|mode| mode.shuts_out()) {
         notes.push(format!("It then enforces its maintenance mode ({mode}): clients cannot work as usual until that is ended."));
@@ -133,7 +178,8 @@ fn whole(seen: &Snapshot) -> Result<(), String> {
     let range = Range::of(&seen.objects.stateful_set);
     let first = Ordinal(range.start);
     let history = galera(seen, first).map(|galera| galera.status.cluster_state_uuid);
-    let history = history.ok_or_else(|| format!("{} reports no state UUID", seen.pod_name(first)))?;
+    let history =
+        history.ok_or_else(|| format!("{} reports no state UUID", seen.pod_name(first)))?;
     together(seen, &range.ordinals().collect(), history)
 }
 
@@ -142,37 +188,60 @@ fn gate(seen: &Snapshot, view: &OperatorView, stopped: Option<&Stopped>) -> Opti
     let (name, set) = (&seen.target.name, &seen.objects.stateful_set);
     let refuse = |summary: String| Refusal::new(&rules::NOT_TO_ACT, summary);
     if stopped.is_some() && set.replicas == 0 {
-        let summary =
-            format!("{name} was stopped with `kubectl mariadb stop`: mariadb-operator would start members in any order");
+        let summary = format!(
+            "{name} was stopped with `kubectl mariadb stop`: mariadb-operator would start members in any order"
+        );
         return Some(refuse(summary).plugin(&format!("start {name}")));
     }
     let is_galera = view.spec.mode == ClusterMode::Galera;
     if is_galera && Groups::of(seen).primaries().next().is_none() {
-        let summary = format!("no member of {name} is Primary: mariadb-operator would bootstrap one at once");
+        let summary =
+            format!("no member of {name} is Primary: mariadb-operator would bootstrap one at once");
         return Some(refuse(summary).plugin(&format!("galera recover {name}")));
     }
     // A forced bootstrap keeps it from scaling the cluster to 0, but would bootstrap a second one in a pod that is not Synced (safety A1).
     if is_lost_to(view)
         && let Err(why) = whole(seen)
     {
-        let summary =
-            format!("mariadb-operator considers {name} lost, and would restart or bootstrap pods at once: not all are Synced");
-        return Some(refuse(summary).because([why]).plugin(&format!("galera recover {name}")).plugin(&format!("status {name}")));
+        let summary = format!(
+            "mariadb-operator considers {name} lost, and would restart or bootstrap pods at once: not all are Synced"
+        );
+        return Some(
+            refuse(summary)
+                .because([why])
+                .plugin(&format!("galera recover {name}"))
+                .plugin(&format!("status {name}")),
+        );
     }
     if view.spec.replicas != set.replicas {
         let summary = format!("mariadb-operator would change the number of pods of {name} at once");
         return Some(refuse(summary).because([
-            format!("spec.replicas of MariaDB {}: {}", view.name, view.spec.replicas),
+            format!(
+                "spec.replicas of MariaDB {}: {}",
+                view.name, view.spec.replicas
+            ),
             format!("spec.replicas of the StatefulSet: {}", set.replicas),
         ]));
     }
     if let Some(pod) = &view.spec.force_bootstrap_in {
-        let (group, remove) = (view.group.name(), r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#);
-        let summary = format!("a forced bootstrap from {pod} is set: mariadb-operator would use it at the next outage");
-        return Some(refuse(summary).kubectl(&format!("patch mariadbs.{group} {name} --type=merge -p {remove}")));
+        let (group, remove) = (
+            view.group.name(),
+            r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#,
+        );
+        let summary = format!(
+            "a forced bootstrap from {pod} is set: mariadb-operator would use it at the next outage"
+        );
+        return Some(refuse(summary).kubectl(&format!(
+            "patch mariadbs.{group} {name} --type=merge -p {remove}"
+        )));
     }
     let pod = switch_left(seen)?;
-    Some(refuse(format!("{pod} would bootstrap a cluster of its own at its next start")).plugin(&format!("status {name}")))
+    Some(
+        refuse(format!(
+            "{pod} would bootstrap a cluster of its own at its next start"
+        ))
+        .plugin(&format!("status {name}")),
+    )
 }
 
 #[cfg(test)]
@@ -191,11 +260,26 @@ mod tests {
         if galera_ready.is_some() {
             let (reason, message) = ("GaleraNotReady".to_owned(), "Galera not ready".to_owned());
             let name = "GaleraReady".to_owned();
-            view.status.conditions.push(Condition { name, holds: galera_ready, reason, message, since: Some(noon()) });
+            view.status.conditions.push(Condition {
+                name,
+                holds: galera_ready,
+                reason,
+                message,
+                since: Some(noon()),
+            });
         }
-        let (group, name, unasked) = (view.group, view.name.clone(), || Fact::Unknown(Why::NotAsked));
+        let (group, name, unasked) = (view.group, view.name.clone(), || {
+            Fact::Unknown(Why::NotAsked)
+        });
         let backups = Fact::Unknown(Why::NotAsked);
-        let operator = Operator { group, name, owns: true, view: Fact::Known(view), backups, deployments: unasked() };
+        let operator = Operator {
+            group,
+            name,
+            owns: true,
+            view: Fact::Known(view),
+            backups,
+            deployments: unasked(),
+        };
         seen.objects.manager = Manager::Operator(Box::new(operator));
         seen
     }
@@ -214,23 +298,43 @@ mod tests {
         silence(&mut apart, 2);
         let refusal = refused(&apart).expect("a refusal");
         assert_eq!(refusal.rule.code, "MDB733");
-        assert!(refusal.summary.contains("considers db lost") && refusal.summary.ends_with("not all are Synced"), "{refusal:?}");
-        assert!(refusal.because.iter().any(|why| why.contains("db-2")), "{refusal:?}");
+        assert!(
+            refusal.summary.contains("considers db lost")
+                && refusal.summary.ends_with("not all are Synced"),
+            "{refusal:?}"
+        );
+        assert!(
+            refusal.because.iter().any(|why| why.contains("db-2")),
+            "{refusal:?}"
+        );
         let mut joining = suspended(Some(false));
         let status = &mut galera_of(&mut joining, 1).status;
-        (status.local_state, status.state_comment) = (crate::model::wsrep::LocalState::Joined, "Joined".to_owned());
+        (status.local_state, status.state_comment) =
+            (crate::model::wsrep::LocalState::Joined, "Joined".to_owned());
         let refusal = refused(&joining).expect("a refusal");
-        assert!(refusal.summary.contains("considers db lost") && refusal.because == ["db-1 is Joined"], "{refusal:?}");
+        assert!(
+            refusal.summary.contains("considers db lost") && refusal.because == ["db-1 is Joined"],
+            "{refusal:?}"
+        );
     }
 
     #[test]
     fn a_whole_cluster_or_one_that_the_operator_believes_in_is_no_reason_to_wait() {
-        assert_eq!(refused(&suspended(Some(false))), None, "whole: it finds every pod Synced");
+        assert_eq!(
+            refused(&suspended(Some(false))),
+            None,
+            "whole: it finds every pod Synced"
+        );
         for believes in [None, Some(true)] {
             let mut apart = suspended(believes);
             silence(&mut apart, 2);
             let refusal = refused(&apart);
-            assert!(refusal.as_ref().is_none_or(|refusal| !refusal.summary.contains("db lost")), "{refusal:?}");
+            assert!(
+                refusal
+                    .as_ref()
+                    .is_none_or(|refusal| !refusal.summary.contains("db lost")),
+                "{refusal:?}"
+            );
         }
     }
 
@@ -239,17 +343,37 @@ mod tests {
     fn an_operator_that_keeps_clients_out_on_purpose_is_not_waited_for() {
         let mut seen = suspended(Some(true));
         let memo = Memo::new(&seen);
-        let Manager::Operator(operator) = &mut seen.objects.manager else { panic!("no operator") };
-        let Fact::Known(view) = &mut operator.view else { panic!("unknown") };
+        let Manager::Operator(operator) = &mut seen.objects.manager else {
+            panic!("no operator")
+        };
+        let Fact::Known(view) = &mut operator.view else {
+            panic!("unknown")
+        };
         view.spec.suspended = false;
-        let ready = view.status.conditions.iter_mut().find(|condition| condition.name == "Ready").unwrap();
+        let ready = view
+            .status
+            .conditions
+            .iter_mut()
+            .find(|condition| condition.name == "Ready")
+            .unwrap();
         (ready.holds, ready.reason) = (Some(false), "Cordoned".to_owned());
         let mut with = view.clone();
-        assert!(matches!(unsuspending(&seen, &with, &memo), Decision::Wait { .. }), "without maintenance mode");
-        with.spec.maintenance = Some(Maintenance { cordon: true, drains: false, read_only: false });
+        assert!(
+            matches!(unsuspending(&seen, &with, &memo), Decision::Wait { .. }),
+            "without maintenance mode"
+        );
+        with.spec.maintenance = Some(Maintenance {
+            cordon: true,
+            drains: false,
+            read_only: false,
+        });
         assert!(matches!(unsuspending(&seen, &with, &memo), Decision::Done));
         with.spec.suspended = true;
-        assert!(fires(&seen, &with).iter().any(|note| note.contains("maintenance mode (cordon)")));
+        assert!(
+            fires(&seen, &with)
+                .iter()
+                .any(|note| note.contains("maintenance mode (cordon)"))
+        );
     }
 
     /// The same gate holds between the confirmation and the first step.
@@ -257,10 +381,18 @@ mod tests {
     fn what_happens_after_the_confirmation_is_refused_too() {
         let whole = suspended(Some(false));
         let memo = Memo::new(&whole);
-        assert!(matches!(Unsuspending.decide(&whole, &memo), Ok(Decision::Go(_))));
+        assert!(matches!(
+            Unsuspending.decide(&whole, &memo),
+            Ok(Decision::Go(_))
+        ));
         let mut apart = whole;
         silence(&mut apart, 0);
-        let Ok(Decision::Refuse(refusal)) = Unsuspending.decide(&apart, &memo) else { panic!("it continues") };
-        assert!(refusal.rule.code == "MDB733" && refusal.summary.contains("db lost"), "{refusal:?}");
+        let Ok(Decision::Refuse(refusal)) = Unsuspending.decide(&apart, &memo) else {
+            panic!("it continues")
+        };
+        assert!(
+            refusal.rule.code == "MDB733" && refusal.summary.contains("db lost"),
+            "{refusal:?}"
+        );
     }
 }

@@ -35,14 +35,20 @@ pub fn is_ready(seen: &Snapshot) -> Result<(), Refusal> {
     let name = &seen.target.name;
     let refusal = |summary: String| Refusal::new(&OPERATOR_STAYS, summary);
     let Some(view) = view(seen) else {
-        return Err(refusal(format!("the MariaDB object of {name} cannot be read")).plugin(&format!("status {name}")));
+        return Err(
+            refusal(format!("the MariaDB object of {name} cannot be read"))
+                .plugin(&format!("status {name}")),
+        );
     };
     if view.spec.suspended {
-        let summary = format!("mariadb-operator is suspended for {name}: it would not move the primary");
+        let summary =
+            format!("mariadb-operator is suspended for {name}: it would not move the primary");
         return Err(refusal(summary).plugin(&format!("unsuspend {name}")));
     }
     if let Some(max_scale) = &view.spec.max_scale {
-        let summary = format!("MaxScale {max_scale} moves the primary of {name}, and mariadb-operator does not");
+        let summary = format!(
+            "MaxScale {max_scale} moves the primary of {name}, and mariadb-operator does not"
+        );
         return Err(refusal(summary).kubectl(&format!("describe maxscale {max_scale}")));
     }
     let busy = match view.spec.mode {
@@ -50,30 +56,57 @@ pub fn is_ready(seen: &Snapshot) -> Result<(), Refusal> {
         ClusterMode::Galera | ClusterMode::Standalone => denied(view, &QUIET_OF_GALERA).collect(),
     };
     if !busy.is_empty() {
-        let summary = format!("mariadb-operator is changing {name}: it would not move the primary now, or stop in the middle");
-        return Err(refusal(summary).may_pass().because(busy).plugin(&format!("status {name}")));
+        let summary = format!(
+            "mariadb-operator is changing {name}: it would not move the primary now, or stop in the middle"
+        );
+        return Err(refusal(summary)
+            .may_pass()
+            .because(busy)
+            .plugin(&format!("status {name}")));
     }
     Ok(())
 }
 
 pub fn decide(seen: &Snapshot, switchover: &Switchover) -> Decision {
-    let Some(view) = view(seen) else { return unread() };
+    let Some(view) = view(seen) else {
+        return unread();
+    };
     if switchover.moved && view.spec.primary_index != Some(switchover.to) {
         return Decision::Refuse(elsewhere(seen, switchover.to, view.spec.primary_index));
     }
     let (from, to) = (seen.pod_name(switchover.from), seen.pod_name(switchover.to));
     if !switchover.moved {
-        let say =
-            format!("let mariadb-operator make {to} the primary instead of {from}, and wait until all others replicate from it");
-        let say =
-            if view.spec.mode == ClusterMode::Galera { format!("let mariadb-operator point its Services to {to}") } else { say };
-        let steps = vec![Step::new(format!("make {to} the primary"), say, Action::MovePrimary { to: switchover.to })];
-        return Decision::Go(Plan { steps, notes: notes(seen, view, switchover), ..Plan::default() });
+        let say = format!(
+            "let mariadb-operator make {to} the primary instead of {from}, and wait until all others replicate from it"
+        );
+        let say = if view.spec.mode == ClusterMode::Galera {
+            format!("let mariadb-operator point its Services to {to}")
+        } else {
+            say
+        };
+        let steps = vec![Step::new(
+            format!("make {to} the primary"),
+            say,
+            Action::MovePrimary { to: switchover.to },
+        )];
+        return Decision::Go(Plan {
+            steps,
+            notes: notes(seen, view, switchover),
+            ..Plan::default()
+        });
     }
     if view.status.current_primary_index != Some(switchover.to) {
-        return wait(format!("mariadb-operator has not made {to} the primary yet: {}", view.says()), TAKES);
+        return wait(
+            format!(
+                "mariadb-operator has not made {to} the primary yet: {}",
+                view.says()
+            ),
+            TAKES,
+        );
     }
-    let whole = switchover.formation(seen).and_then(|formation| formation.whole(seen, &BTreeSet::new()));
+    let whole = switchover
+        .formation(seen)
+        .and_then(|formation| formation.whole(seen, &BTreeSet::new()));
     if let Err(why) = whole {
         return wait(why, AGREE);
     }
@@ -84,18 +117,31 @@ pub fn decide(seen: &Snapshot, switchover: &Switchover) -> Decision {
 fn finished(seen: &Snapshot) -> Decision {
     match waits_again(seen) {
         None => Decision::Done,
-        Some(step) => Decision::Go(Plan { steps: vec![step], ..Plan::default() }),
+        Some(step) => Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }),
     }
 }
 
 /// The index is set back as long as the operator has not moved the primary. After that, the primary stays where it is.
 pub fn back(seen: &Snapshot, switchover: &Switchover) -> Decision {
-    let Some(view) = view(seen) else { return unread() };
+    let Some(view) = view(seen) else {
+        return unread();
+    };
     if let Some(step) = called_off(seen, switchover) {
-        return Decision::Go(Plan { steps: vec![step], ..Plan::default() });
+        return Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        });
     }
-    if view.spec.primary_index.is_some() && view.spec.primary_index != view.status.current_primary_index {
-        return wait(format!("mariadb-operator is moving the primary: {}", view.says()), TAKES);
+    if view.spec.primary_index.is_some()
+        && view.spec.primary_index != view.status.current_primary_index
+    {
+        return wait(
+            format!("mariadb-operator is moving the primary: {}", view.says()),
+            TAKES,
+        );
     }
     finished(seen)
 }
@@ -103,8 +149,8 @@ pub fn back(seen: &Snapshot, switchover: &Switchover) -> Decision {
 /// Tells the operator to leave the primary where it is. `None`: no switchover was requested, or the operator has completed it.
 pub fn called_off(seen: &Snapshot, switchover: &Switchover) -> Option<Step> {
     let view = view(seen)?;
-    let is_under_way =
-        view.spec.primary_index == Some(switchover.to) && view.status.current_primary_index == Some(switchover.from);
+    let is_under_way = view.spec.primary_index == Some(switchover.to)
+        && view.status.current_primary_index == Some(switchover.from);
     is_under_way.then(|| {
         let pod = seen.pod_name(switchover.from);
         let say = format!("tell mariadb-operator to keep {pod} as the primary: the operator makes it writable again");

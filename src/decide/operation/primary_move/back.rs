@@ -32,12 +32,18 @@ impl PrimaryMove {
     /// The same in the opposite direction.
     #[must_use]
     pub fn reversed(&self) -> Self {
-        Self { from: self.to, to: self.from, ..self.clone() }
+        Self {
+            from: self.to,
+            to: self.from,
+            ..self.clone()
+        }
     }
 
     /// Whether the old primary may have been made read-only.
     fn may_be_read_only(&self, begun: &[Begun]) -> bool {
-        begun.iter().any(|step| step.act == Action::MakeReadOnly { ordinal: self.from })
+        begun
+            .iter()
+            .any(|step| step.act == Action::MakeReadOnly { ordinal: self.from })
     }
 
     /// The old primary has every transaction: it is made writable before anything else, whatever state the others are in.
@@ -53,9 +59,14 @@ impl PrimaryMove {
             // Also while the Services cannot be read: they may still select this server.
             steps.push(self.promote(seen, self.from));
         }
-        let others = seen.expected().map(|(ordinal, _)| ordinal).filter(|ordinal| *ordinal != self.from);
-        let strays =
-            |ordinal: &Ordinal| server(seen, *ordinal).is_some() && following(seen, *ordinal, self.from) == Following::No;
+        let others = seen
+            .expected()
+            .map(|(ordinal, _)| ordinal)
+            .filter(|ordinal| *ordinal != self.from);
+        let strays = |ordinal: &Ordinal| {
+            server(seen, *ordinal).is_some()
+                && following(seen, *ordinal, self.from) == Following::No
+        };
         let follows: Vec<Ordinal> = others.filter(strays).collect();
         if !follows.is_empty() {
             steps.push(back.follow(seen, follows));
@@ -67,7 +78,10 @@ impl PrimaryMove {
     /// What makes the old primary writable again after a time-out. Empty: it is writable, or must not be.
     #[must_use]
     pub fn called_off(&self, seen: &Snapshot, begun: &[Begun]) -> Vec<Step> {
-        if !self.has_begun(begun) || self.promoting || self.may_be_writable(seen, self.from).is_err() {
+        if !self.has_begun(begun)
+            || self.promoting
+            || self.may_be_writable(seen, self.from).is_err()
+        {
             return Vec::new();
         }
         match server(seen, self.from) {
@@ -76,7 +90,10 @@ impl PrimaryMove {
             None => Vec::new(),
             Some(_) => {
                 let steps = self.given_back(seen).unwrap_or_default();
-                steps.into_iter().filter(|step| matches!(step.act, Action::Lead { .. } | Action::Promote { .. })).collect()
+                steps
+                    .into_iter()
+                    .filter(|step| matches!(step.act, Action::Lead { .. } | Action::Promote { .. }))
+                    .collect()
             }
         }
     }
@@ -99,7 +116,9 @@ impl PrimaryMove {
     /// Whether anything but the journal was changed.
     fn has_begun(&self, begun: &[Begun]) -> bool {
         let changes = |act: &Action| match act {
-            Action::MakeReadOnly { ordinal } | Action::Promote { ordinal, .. } => *ordinal == self.from || *ordinal == self.to,
+            Action::MakeReadOnly { ordinal } | Action::Promote { ordinal, .. } => {
+                *ordinal == self.from || *ordinal == self.to
+            }
             Action::Follow { .. } | Action::Lead { .. } => true,
             _ => false,
         };

@@ -28,7 +28,9 @@ use super::action::{Action, PrimaryMove, SemiSyncWait};
 use super::formation::server;
 use super::plan::Step;
 
-pub use obstacle::{PromotionObstacle, away, cannot_attach, cannot_lead, host_of, incomplete, needs_logs, remedies};
+pub use obstacle::{
+    PromotionObstacle, away, cannot_attach, cannot_lead, host_of, incomplete, needs_logs, remedies,
+};
 pub use routing::services;
 
 use obstacle::{no_service, obstacle};
@@ -65,9 +67,15 @@ impl PrimaryMove {
         away: BTreeSet<Ordinal>,
     ) -> Result<Result<Self, PromotionObstacle>, Why> {
         let services = leading_to(seen, from)?;
-        Ok(Self::without_services(seen, from, to, away).and_then(|primary_move| {
-            if services.is_empty() { Err(no_service(&seen.pod_name(from))) } else { Ok(primary_move.moving(seen, services)) }
-        }))
+        Ok(
+            Self::without_services(seen, from, to, away).and_then(|primary_move| {
+                if services.is_empty() {
+                    Err(no_service(&seen.pod_name(from)))
+                } else {
+                    Ok(primary_move.moving(seen, services))
+                }
+            }),
+        )
     }
 
     /// The same where clients find the primary by other means than a Service.
@@ -80,8 +88,14 @@ impl PrimaryMove {
         to: Ordinal,
         away: BTreeSet<Ordinal>,
     ) -> Result<Self, PromotionObstacle> {
-        obstacle(seen, from, to, &away)
-            .map_or(Ok(Self { away, semi_sync: moved_semi_sync(seen, from, to), ..Self::new(from, to) }), Err)
+        obstacle(seen, from, to, &away).map_or(
+            Ok(Self {
+                away,
+                semi_sync: moved_semi_sync(seen, from, to),
+                ..Self::new(from, to)
+            }),
+            Err,
+        )
     }
 
     /// The same where the old primary does not respond.
@@ -94,7 +108,11 @@ impl PrimaryMove {
         to: Ordinal,
         external: bool,
     ) -> Result<Result<Self, PromotionObstacle>, Why> {
-        let services = if external { Vec::new() } else { leading_to(seen, from)? };
+        let services = if external {
+            Vec::new()
+        } else {
+            leading_to(seen, from)?
+        };
         if services.is_empty() && !external {
             return Ok(Err(no_service(&seen.pod_name(from))));
         }
@@ -107,7 +125,9 @@ impl PrimaryMove {
     pub fn failed_over(&self, seen: &Snapshot) -> Vec<Step> {
         let others = seen.expected().map(|(ordinal, _)| ordinal);
         let others: Vec<Ordinal> = others
-            .filter(|ordinal| *ordinal != self.from && self.attaches(*ordinal) && server(seen, *ordinal).is_some())
+            .filter(|ordinal| {
+                *ordinal != self.from && self.attaches(*ordinal) && server(seen, *ordinal).is_some()
+            })
             .collect();
         let mut steps: Vec<Step> = self.lead(seen).ok().flatten().into_iter().collect();
         steps.push(self.promote(seen, self.to).without_return());
@@ -123,15 +143,23 @@ impl PrimaryMove {
             return self.finish_promotion(seen);
         }
         self.may_be_writable(seen, self.to)?;
-        let others: Vec<Ordinal> =
-            seen.expected().map(|(ordinal, _)| ordinal).filter(|ordinal| self.attaches(*ordinal)).collect();
+        let others: Vec<Ordinal> = seen
+            .expected()
+            .map(|(ordinal, _)| ordinal)
+            .filter(|ordinal| self.attaches(*ordinal))
+            .collect();
         // If no server replicates any more, none has the replication account.
-        let told = others.iter().any(|ordinal| server(seen, *ordinal).is_some_and(|other| !other.channels.is_empty()));
+        let told = others
+            .iter()
+            .any(|ordinal| server(seen, *ordinal).is_some_and(|other| !other.channels.is_empty()));
         let strays = |ordinal: Ordinal, other: &Server| {
-            told && following(seen, ordinal, self.to) == Following::No && written_alone(other, new).is_none()
+            told && following(seen, ordinal, self.to) == Following::No
+                && written_alone(other, new).is_none()
         };
-        let follows: Vec<Ordinal> =
-            others.into_iter().filter(|ordinal| server(seen, *ordinal).is_some_and(|other| strays(*ordinal, other))).collect();
+        let follows: Vec<Ordinal> = others
+            .into_iter()
+            .filter(|ordinal| server(seen, *ordinal).is_some_and(|other| strays(*ordinal, other)))
+            .collect();
         let mut steps = Vec::new();
         if !follows.is_empty() {
             steps.push(self.follow(seen, follows));
@@ -145,7 +173,10 @@ impl PrimaryMove {
     /// now.
     fn finish_promotion(&self, seen: &Snapshot) -> Result<Vec<Step>, String> {
         self.may_be_writable(seen, self.to)?;
-        Ok(vec![self.promote(seen, self.to), noted(seen, self.to, self.from)])
+        Ok(vec![
+            self.promote(seen, self.to),
+            noted(seen, self.to, self.from),
+        ])
     }
 
     /// Whether no other server is writable, so that this one may be.
@@ -159,14 +190,29 @@ impl PrimaryMove {
     /// Whether this server is to replicate from the new primary.
     #[must_use]
     pub fn attaches(&self, ordinal: Ordinal) -> bool {
-        ordinal != self.to && self.detached.iter().all(|(detached, _)| *detached != ordinal)
+        ordinal != self.to
+            && self
+                .detached
+                .iter()
+                .all(|(detached, _)| *detached != ordinal)
     }
 
     fn promote(&self, seen: &Snapshot, ordinal: Ordinal) -> Step {
         let pod = seen.pod_name(ordinal);
-        let also = if self.semi_sync.is_some() { ", enable semi-synchronous replication," } else { "" };
+        let also = if self.semi_sync.is_some() {
+            ", enable semi-synchronous replication,"
+        } else {
+            ""
+        };
         let say = format!("promote {pod}: end its replication{also} and make it writable");
-        Step::new(format!("promote {pod}"), say, Action::Promote { ordinal, semi_sync: self.semi_sync })
+        Step::new(
+            format!("promote {pod}"),
+            say,
+            Action::Promote {
+                ordinal,
+                semi_sync: self.semi_sync,
+            },
+        )
     }
 
     /// Notes that a server is being promoted.
@@ -178,8 +224,16 @@ impl PrimaryMove {
     #[must_use]
     pub fn begun(&self, seen: &Snapshot) -> Step {
         let (old, new) = (seen.pod_name(self.from), seen.pod_name(self.to));
-        let say = format!("check that {new} can replace {old} as the primary: the others need its replication account");
-        Step::new(format!("hand over to {new}"), say, Action::BeginPrimaryMove { primary_move: self.clone() })
+        let say = format!(
+            "check that {new} can replace {old} as the primary: the others need its replication account"
+        );
+        Step::new(
+            format!("hand over to {new}"),
+            say,
+            Action::BeginPrimaryMove {
+                primary_move: self.clone(),
+            },
+        )
     }
 
     /// The remaining steps.
@@ -195,7 +249,13 @@ impl PrimaryMove {
         let old = asked(seen, self.from)?;
         let mut steps = Vec::new();
         match (is_writable(old), is_writable(new)) {
-            (true, true) => return Err(format!("{} and {} are both writable", seen.pod_name(self.from), seen.pod_name(self.to))),
+            (true, true) => {
+                return Err(format!(
+                    "{} and {} are both writable",
+                    seen.pod_name(self.from),
+                    seen.pod_name(self.to)
+                ));
+            }
             (_, true) => {}
             (_, false) if old.read_only => self.all_have_it(seen, old)?,
             (_, false) => steps.push(make_read_only(seen, self.from)),
@@ -217,7 +277,9 @@ impl PrimaryMove {
             }
         } else if let Some(errant) = written_alone(new, old) {
             let (old, new) = (seen.pod_name(self.from), seen.pod_name(self.to));
-            return Err(format!("{new} has transactions that {old} lacks ({errant}): the others would never get them"));
+            return Err(format!(
+                "{new} has transactions that {old} lacks ({errant}): the others would never get them"
+            ));
         } else {
             steps.push(self.promote(seen, self.to));
         }
@@ -247,13 +309,25 @@ impl PrimaryMove {
             return Ok(());
         }
         let own = |server: &Server| -> Vec<Gtid> {
-            server.gtid.binlog_state.0.iter().copied().filter(|gtid| gtid.server == server.server_id).collect()
+            server
+                .gtid
+                .binlog_state
+                .0
+                .iter()
+                .copied()
+                .filter(|gtid| gtid.server == server.server_id)
+                .collect()
         };
-        let closed = |seen| server(seen, self.from).filter(|server| server.read_only).map(own);
+        let closed = |seen| {
+            server(seen, self.from)
+                .filter(|server| server.read_only)
+                .map(own)
+        };
         match (closed(first), closed(second)) {
-            (Some(before), Some(after)) if before != after => {
-                Err(format!("an account still writes on {} although it is read-only", second.pod_name(self.from)))
-            }
+            (Some(before), Some(after)) if before != after => Err(format!(
+                "an account still writes on {} although it is read-only",
+                second.pod_name(self.from)
+            )),
             _ => Ok(()),
         }
     }
@@ -272,7 +346,10 @@ impl PrimaryMove {
         for ordinal in self.others(seen, self.from) {
             let other = asked(seen, ordinal)?;
             if self.awaits(seen, ordinal) && !other.gtid.applied().covers(had) {
-                return Err(format!("{} has not applied all that {source} has written", seen.pod_name(ordinal)));
+                return Err(format!(
+                    "{} has not applied all that {source} has written",
+                    seen.pod_name(ordinal)
+                ));
             }
         }
         Ok(())
@@ -282,7 +359,9 @@ impl PrimaryMove {
     #[must_use]
     pub fn awaits(&self, seen: &Snapshot, ordinal: Ordinal) -> bool {
         ordinal == self.to
-            || (ordinal != self.from && self.attaches(ordinal) && !server(seen, ordinal).is_some_and(Server::is_delayed))
+            || (ordinal != self.from
+                && self.attaches(ordinal)
+                && !server(seen, ordinal).is_some_and(Server::is_delayed))
     }
 
     /// All servers except this one, detached replicas, and those that still do not run.
@@ -290,7 +369,9 @@ impl PrimaryMove {
         seen.expected()
             .map(|(ordinal, _)| ordinal)
             .filter(|ordinal| {
-                *ordinal != but && (*ordinal == self.to || self.attaches(*ordinal)) && !self.is_away(seen, *ordinal)
+                *ordinal != but
+                    && (*ordinal == self.to || self.attaches(*ordinal))
+                    && !self.is_away(seen, *ordinal)
             })
             .collect()
     }
@@ -298,7 +379,8 @@ impl PrimaryMove {
     /// Whether this replica ran no server when it was begun, and still runs none.
     #[must_use]
     pub fn is_away(&self, seen: &Snapshot, ordinal: Ordinal) -> bool {
-        (self.away.contains(&ordinal) || self.forfeited.contains(&ordinal)) && server(seen, ordinal).is_none()
+        (self.away.contains(&ordinal) || self.forfeited.contains(&ordinal))
+            && server(seen, ordinal).is_none()
     }
 
     /// The servers that must still be told to replicate from the new primary, and what prevents one that was told.
@@ -316,10 +398,20 @@ impl PrimaryMove {
     }
 
     pub fn follow(&self, seen: &Snapshot, ordinals: Vec<Ordinal>) -> Step {
-        let pods: Vec<String> = ordinals.iter().map(|ordinal| seen.pod_name(*ordinal)).collect();
+        let pods: Vec<String> = ordinals
+            .iter()
+            .map(|ordinal| seen.pod_name(*ordinal))
+            .collect();
         let source = seen.pod_name(self.to);
         let say = format!("let {} replicate from {source}", pods.join(" and "));
-        Step::new(format!("follow {source}"), say, Action::Follow { ordinals, source: self.to })
+        Step::new(
+            format!("follow {source}"),
+            say,
+            Action::Follow {
+                ordinals,
+                source: self.to,
+            },
+        )
     }
 
     /// What the user should know before the switchover.
@@ -335,10 +427,19 @@ impl PrimaryMove {
 
 /// What becomes of the replicas that run no server. `None`: there are none.
 #[must_use]
-pub fn away_note(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTreeSet<Ordinal>) -> Option<String> {
+pub fn away_note(
+    seen: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    away: &BTreeSet<Ordinal>,
+) -> Option<String> {
     let (name, old, new) = (&seen.target.name, seen.pod_name(from), seen.pod_name(to));
     let pods: Vec<String> = away.iter().map(|ordinal| seen.pod_name(*ordinal)).collect();
-    let (run, is) = if pods.len() == 1 { ("does not respond", "it is") } else { ("do not respond", "they are") };
+    let (run, is) = if pods.len() == 1 {
+        ("does not respond", "it is")
+    } else {
+        ("do not respond", "they are")
+    };
     (!pods.is_empty()).then(|| {
         format!(
             "{} {run}, and will replicate from {old} when {is} back: `kubectl mariadb switchover {name} --to {new}` then changes that to \
@@ -350,11 +451,15 @@ pub fn away_note(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTreeSet<Or
 
 /// Whether no server but these is writable, so that `ordinal` may be.
 fn no_other_writable(seen: &Snapshot, but: &[Ordinal], ordinal: Ordinal) -> Result<(), String> {
-    let is_writable = |other: &Ordinal| !but.contains(other) && server(seen, *other).is_some_and(|server| !server.read_only);
+    let is_writable = |other: &Ordinal| {
+        !but.contains(other) && server(seen, *other).is_some_and(|server| !server.read_only)
+    };
     match seen.expected().map(|(other, _)| other).find(is_writable) {
         Some(other) => {
             let (other, ordinal) = (seen.pod_name(other), seen.pod_name(ordinal));
-            Err(format!("{other} is writable, so {ordinal} must not be; this continues when {other} is read-only"))
+            Err(format!(
+                "{other} is writable, so {ordinal} must not be; this continues when {other} is read-only"
+            ))
         }
         None => Ok(()),
     }
@@ -375,14 +480,19 @@ pub enum Following {
 }
 
 pub fn following(seen: &Snapshot, ordinal: Ordinal, source: Ordinal) -> Following {
-    let mut channels = server(seen, ordinal).into_iter().flat_map(|server| &server.channels);
+    let mut channels = server(seen, ordinal)
+        .into_iter()
+        .flat_map(|server| &server.channels);
     let channel = channels.find(|channel| source_of(seen, ordinal, channel) == Source::Pod(source));
     match channel.filter(|channel| !was_stopped(channel)) {
         None => Following::No,
         Some(channel) if channel.runs() => Following::Yes,
         Some(channel) => {
             let (name, source) = (seen.pod_name(ordinal), seen.pod_name(source));
-            Following::Waits(format!("{name} does not replicate from {source} yet{}", channel.because()))
+            Following::Waits(format!(
+                "{name} does not replicate from {source} yet{}",
+                channel.because()
+            ))
         }
     }
 }
@@ -402,7 +512,11 @@ pub fn make_read_only(seen: &Snapshot, ordinal: Ordinal) -> Step {
     let say = format!(
         "make {pod} read-only, and wait until every replica has applied everything; until the promotion no client can write"
     );
-    Step::new(format!("close {pod}"), say, Action::MakeReadOnly { ordinal })
+    Step::new(
+        format!("close {pod}"),
+        say,
+        Action::MakeReadOnly { ordinal },
+    )
 }
 
 /// The settings that `to` gets from `from`, so that commits still wait for a replica. Where every server has semi-synchronous replication
@@ -410,8 +524,13 @@ pub fn make_read_only(seen: &Snapshot, ordinal: Ordinal) -> Step {
 #[must_use]
 pub fn moved_semi_sync(seen: &Snapshot, from: Ordinal, to: Ordinal) -> Option<SemiSyncWait> {
     let (old, new) = (server(seen, from)?, server(seen, to)?);
-    let timeout_ms = old.semi_sync_timeout_ms.filter(|_| old.semi_sync.as_primary && !new.semi_sync.as_primary)?;
-    Some(SemiSyncWait { timeout_ms, after_sync: old.semi_sync.after_sync })
+    let timeout_ms = old
+        .semi_sync_timeout_ms
+        .filter(|_| old.semi_sync.as_primary && !new.semi_sync.as_primary)?;
+    Some(SemiSyncWait {
+        timeout_ms,
+        after_sync: old.semi_sync.after_sync,
+    })
 }
 
 fn noted(seen: &Snapshot, ordinal: Ordinal, from: Ordinal) -> Step {
@@ -419,11 +538,17 @@ fn noted(seen: &Snapshot, ordinal: Ordinal, from: Ordinal) -> Step {
     Step::new(
         format!("note {pod}"),
         format!("note in the journal that {pod} is the primary"),
-        Action::FinishPrimaryMove { ordinal, from: Some(from) },
+        Action::FinishPrimaryMove {
+            ordinal,
+            from: Some(from),
+        },
     )
 }
 
 /// What a server has written itself and another one lacks. Transactions of other servers may have arrived since the other one was asked.
 pub fn written_alone(server: &Server, other: &Server) -> Option<Errant> {
-    server.errant_against(other).into_iter().find(|errant| errant.server == server.server_id)
+    server
+        .errant_against(other)
+        .into_iter()
+        .find(|errant| errant.server == server.server_id)
 }

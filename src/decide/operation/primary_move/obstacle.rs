@@ -30,7 +30,10 @@ impl PromotionObstacle {
     #[must_use]
     pub fn because(&self) -> &str {
         match self {
-            Self::Clients(why) | Self::Candidate(why) | Self::Others(why) | Self::StartsWritable(why) => why,
+            Self::Clients(why)
+            | Self::Candidate(why)
+            | Self::Others(why)
+            | Self::StartsWritable(why) => why,
         }
     }
 }
@@ -45,14 +48,20 @@ pub(super) fn no_service(pod: &str) -> PromotionObstacle {
 #[must_use]
 pub fn host_of(seen: &Snapshot, like: &str, source: Ordinal) -> Option<String> {
     let pod = seen.pod_name(source);
-    let after = like.strip_prefix(&seen.target.name).and_then(|rest| rest.strip_prefix('-'));
+    let after = like
+        .strip_prefix(&seen.target.name)
+        .and_then(|rest| rest.strip_prefix('-'));
     let domain = after.map(|rest| rest.trim_start_matches(|digit: char| digit.is_ascii_digit()));
     if let Some(domain) = domain.filter(|domain| domain.is_empty() || domain.starts_with('.')) {
         return Some(pod + domain);
     }
     // A Service or an address: every pod has a name in the set's own Service.
     let service = &seen.objects.stateful_set.service_name;
-    let names_pods = seen.objects.services.known().is_ok_and(|all| all.iter().any(|one| one.headless && one.name == *service));
+    let names_pods = seen
+        .objects
+        .services
+        .known()
+        .is_ok_and(|all| all.iter().any(|one| one.headless && one.name == *service));
     names_pods.then(|| format!("{pod}.{service}"))
 }
 
@@ -60,7 +69,10 @@ pub fn host_of(seen: &Snapshot, like: &str, source: Ordinal) -> Option<String> {
 #[must_use]
 pub fn away(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ordinal> {
     let is_away = |ordinal: &Ordinal| {
-        let pod = seen.members.get(ordinal).and_then(|member| member.pod.as_ref());
+        let pod = seen
+            .members
+            .get(ordinal)
+            .and_then(|member| member.pod.as_ref());
         server(seen, *ordinal).is_none() && pod.is_none_or(|pod| !pod.ready)
     };
     seen.expected()
@@ -71,13 +83,25 @@ pub fn away(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ord
 }
 
 /// What keeps a server from becoming the primary, or the old one from becoming a replica.
-pub(super) fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTreeSet<Ordinal>) -> Option<PromotionObstacle> {
+pub(super) fn obstacle(
+    seen: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    away: &BTreeSet<Ordinal>,
+) -> Option<PromotionObstacle> {
     let (old, new) = (seen.pod_name(from), seen.pod_name(to));
-    for (ordinal, _) in seen.expected().filter(|(ordinal, _)| *ordinal != from && !away.contains(ordinal)) {
+    for (ordinal, _) in seen
+        .expected()
+        .filter(|(ordinal, _)| *ordinal != from && !away.contains(ordinal))
+    {
         let pod = seen.pod_name(ordinal);
         let Some(replica) = server(seen, ordinal) else {
             let why = format!("{pod} does not respond");
-            return Some(if ordinal == to { PromotionObstacle::Candidate(why) } else { PromotionObstacle::Others(why) });
+            return Some(if ordinal == to {
+                PromotionObstacle::Candidate(why)
+            } else {
+                PromotionObstacle::Others(why)
+            });
         };
         if ordinal == to {
             if let Some(why) = cannot_lead(seen, ordinal, from) {
@@ -86,12 +110,16 @@ pub(super) fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTree
         } else if let Some(why) = unlike(seen, ordinal, replica, from) {
             return Some(PromotionObstacle::Others(format!("{pod} {why}")));
         } else if let Some(why) = beyond_log(seen, ordinal, to).filter(|_| replica.is_delayed()) {
-            return Some(PromotionObstacle::Candidate(format!("the delayed replica {pod} {why}")));
+            return Some(PromotionObstacle::Candidate(format!(
+                "the delayed replica {pod} {why}"
+            )));
         }
     }
     let both = server(seen, to).zip(server(seen, from));
     if let Some(errant) = both.and_then(|(new, old)| written_alone(new, old)) {
-        let why = format!("{new} has transactions that {old} lacks ({errant}): the others would never get them");
+        let why = format!(
+            "{new} has transactions that {old} lacks ({errant}): the others would never get them"
+        );
         return Some(PromotionObstacle::Candidate(why));
     }
     if !server(seen, from).is_some_and(continues) {
@@ -100,13 +128,18 @@ pub(super) fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTree
         );
         return Some(PromotionObstacle::Others(why));
     }
-    let files = seen.members.get(&from).and_then(|member| member.files.known().ok());
+    let files = seen
+        .members
+        .get(&from)
+        .and_then(|member| member.files.known().ok());
     match files.and_then(|disk| disk.starts_read_only) {
         Some(true) => None,
-        Some(false) => {
-            Some(PromotionObstacle::StartsWritable(format!("read_only at the next start of {old}, by its configuration: OFF")))
-        }
-        None => Some(PromotionObstacle::Others(format!("it is unknown whether the configuration of {old} starts it read-only"))),
+        Some(false) => Some(PromotionObstacle::StartsWritable(format!(
+            "read_only at the next start of {old}, by its configuration: OFF"
+        ))),
+        None => Some(PromotionObstacle::Others(format!(
+            "it is unknown whether the configuration of {old} starts it read-only"
+        ))),
     }
 }
 
@@ -114,37 +147,61 @@ pub(super) fn obstacle(seen: &Snapshot, from: Ordinal, to: Ordinal, away: &BTree
 pub fn cannot_lead(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<String> {
     let replica = server(seen, ordinal)?;
     let logs = replica.binlog.enabled && replica.binlog.logs_replicated;
-    let unlogged = || "does not log what it replicates (log_slave_updates), so no server could replicate from it".to_owned();
-    unlike(seen, ordinal, replica, primary).or_else(|| incomplete(replica)).or_else(|| (!logs).then(unlogged))
+    let unlogged = || {
+        "does not log what it replicates (log_slave_updates), so no server could replicate from it"
+            .to_owned()
+    };
+    unlike(seen, ordinal, replica, primary)
+        .or_else(|| incomplete(replica))
+        .or_else(|| (!logs).then(unlogged))
 }
 
 /// Why the data of a replica may differ from that of its primary, whatever its position is. Such a server can stay a replica.
 #[must_use]
 pub fn incomplete(replica: &Server) -> Option<String> {
     let [channel] = &replica.channels[..] else {
-        return Some(format!("has {} replication sources instead of one", replica.channels.len()));
+        return Some(format!(
+            "has {} replication sources instead of one",
+            replica.channels.len()
+        ));
     };
     if let Some(filter) = channel.filters.first() {
-        return Some(format!("has a replication filter ({filter}), so its position does not show which data it has"));
+        return Some(format!(
+            "has a replication filter ({filter}), so its position does not show which data it has"
+        ));
     }
     if replica.is_delayed() {
-        return Some(format!("has a replication delay of {} s", channel.delay_seconds));
+        return Some(format!(
+            "has a replication delay of {} s",
+            channel.delay_seconds
+        ));
     }
-    replica.skips_errors.first().map(|setting| format!("skips replication errors ({setting}): its rows may differ"))
+    replica
+        .skips_errors
+        .first()
+        .map(|setting| format!("skips replication errors ({setting}): its rows may differ"))
 }
 
 /// Why a server cannot continue from `source` at the position that it has now.
 #[must_use]
 pub fn cannot_attach(seen: &Snapshot, ordinal: Ordinal, source: Ordinal) -> Option<String> {
     let is_replica = !server(seen, ordinal)?.channels.is_empty();
-    is_replica.then(|| unsupported(seen, ordinal)).flatten().or_else(|| beyond_log(seen, ordinal, source))
+    is_replica
+        .then(|| unsupported(seen, ordinal))
+        .flatten()
+        .or_else(|| beyond_log(seen, ordinal, source))
 }
 
 /// Whether it matters where the binary logs begin: a server may change its source while it is behind, or may have errant transactions.
 #[must_use]
 pub fn needs_logs(seen: &Snapshot) -> bool {
-    let servers = || seen.members.values().filter_map(|member| member.server.known().ok());
-    let is_behind = |own: &Server| servers().any(|other| !own.gtid.applied().covers(&other.gtid.applied()));
+    let servers = || {
+        seen.members
+            .values()
+            .filter_map(|member| member.server.known().ok())
+    };
+    let is_behind =
+        |own: &Server| servers().any(|other| !own.gtid.applied().covers(&other.gtid.applied()));
     let is_in_doubt = |own: &Server| servers().any(|other| own.needs_log_start(other));
     // In the middle of a switchover, the old primary has a source, too.
     let is_moving = servers().all(|own| !own.channels.is_empty());
@@ -157,11 +214,24 @@ pub fn needs_logs(seen: &Snapshot) -> bool {
 
 /// Why the binary log of `source` may lack transactions that a server needs.
 fn beyond_log(seen: &Snapshot, ordinal: Ordinal, source: Ordinal) -> Option<String> {
-    let (applied, pod, source) = (server(seen, ordinal)?.gtid.applied(), seen.pod_name(source), server(seen, source)?);
-    match source.binlog.start.as_ref().filter(|_| !applied.covers(&source.gtid.applied()))? {
+    let (applied, pod, source) = (
+        server(seen, ordinal)?.gtid.applied(),
+        seen.pod_name(source),
+        server(seen, source)?,
+    );
+    match source
+        .binlog
+        .start
+        .as_ref()
+        .filter(|_| !applied.covers(&source.gtid.applied()))?
+    {
         Fact::Known(start) if start.reaches(&applied) => None,
-        Fact::Known(start) => Some(format!("is at {applied}, but the binary log of {pod} {start}")),
-        Fact::Unknown(why) => Some(format!("is at {applied}, and it is unknown where the binary log of {pod} begins: {why}")),
+        Fact::Known(start) => Some(format!(
+            "is at {applied}, but the binary log of {pod} {start}"
+        )),
+        Fact::Unknown(why) => Some(format!(
+            "is at {applied}, and it is unknown where the binary log of {pod} begins: {why}"
+        )),
     }
 }
 
@@ -170,15 +240,26 @@ fn beyond_log(seen: &Snapshot, ordinal: Ordinal, source: Ordinal) -> Option<Stri
 pub fn remedies(seen: &Snapshot, primary: Ordinal) -> Vec<NextCommand> {
     let mut commands = Vec::new();
     for (ordinal, _) in seen.expected().filter(|(ordinal, _)| *ordinal != primary) {
-        let Some((replica, channel)) = server(seen, ordinal).zip(upstream(seen, ordinal)) else { continue };
-        let sql = |statement: &str| NextCommand::write(&seen.target.name, &seen.pod_name(ordinal), statement);
+        let Some((replica, channel)) = server(seen, ordinal).zip(upstream(seen, ordinal)) else {
+            continue;
+        };
+        let sql = |statement: &str| {
+            NextCommand::write(&seen.target.name, &seen.pod_name(ordinal), statement)
+        };
         if !replica.read_only {
             commands.push(sql("SET GLOBAL read_only = ON"));
         }
         // The change deletes the relay log, and an empty position would start with the first transaction again.
-        let is_safe = (channel.runs() && server(seen, primary).is_some()) || channel.relay_log_applied;
-        if !channel.uses_gtid && channel.name.is_empty() && is_safe && !replica.gtid.slave_pos.is_empty() {
-            commands.push(sql("STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = slave_pos; START SLAVE"));
+        let is_safe =
+            (channel.runs() && server(seen, primary).is_some()) || channel.relay_log_applied;
+        if !channel.uses_gtid
+            && channel.name.is_empty()
+            && is_safe
+            && !replica.gtid.slave_pos.is_empty()
+        {
+            commands.push(sql(
+                "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID = slave_pos; START SLAVE",
+            ));
         }
     }
     commands
@@ -191,7 +272,12 @@ fn continues(primary: &Server) -> bool {
         current == last || (last.server == primary.server_id && current.server == primary.server_id)
     };
     let current = &primary.gtid.current_pos.0;
-    primary.gtid.binlog_pos.0.iter().all(|(domain, last)| current.get(domain).is_some_and(|current| is(last, current)))
+    primary
+        .gtid
+        .binlog_pos
+        .0
+        .iter()
+        .all(|(domain, last)| current.get(domain).is_some_and(|current| is(last, current)))
 }
 
 /// The part of the replication setup of a replica that is not supported here.
@@ -205,7 +291,10 @@ fn unlike(seen: &Snapshot, ordinal: Ordinal, replica: &Server, primary: Ordinal)
     let channel = upstream(seen, ordinal)?;
     let host = &channel.source_host;
     if source_of(seen, ordinal, channel) != Source::Pod(primary) {
-        return Some(format!("replicates from {host}, which is not known to be {}", seen.pod_name(primary)));
+        return Some(format!(
+            "replicates from {host}, which is not known to be {}",
+            seen.pod_name(primary)
+        ));
     }
     let service = &seen.objects.stateful_set.service_name;
     host_of(seen, host, primary)
@@ -217,6 +306,7 @@ fn unlike(seen: &Snapshot, ordinal: Ordinal, replica: &Server, primary: Ordinal)
 fn unsupported(seen: &Snapshot, ordinal: Ordinal) -> Option<String> {
     match upstream(seen, ordinal) {
         None => Some("does not replicate from exactly one server of the cluster".to_owned()),
-        Some(channel) => (!channel.uses_gtid).then(|| "does not replicate by GTID, but by file and position".to_owned()),
+        Some(channel) => (!channel.uses_gtid)
+            .then(|| "does not replicate by GTID, but by file and position".to_owned()),
     }
 }

@@ -80,8 +80,13 @@ pub struct RebuildRequest {
 pub fn unwanted(asked: &RebuildRequest, seen: &Snapshot) -> Option<Refusal> {
     let set = &seen.objects.stateful_set;
     (!set.wants(asked.ordinal)).then(|| {
-        let summary = format!("{} is not a member of {}", seen.pod_name(asked.ordinal), set.name);
-        Refusal::new(&rules::NOT_THIS_KIND, summary).because([format!("spec.replicas: {}", set.replicas)])
+        let summary = format!(
+            "{} is not a member of {}",
+            seen.pod_name(asked.ordinal),
+            set.name
+        );
+        Refusal::new(&rules::NOT_THIS_KIND, summary)
+            .because([format!("spec.replicas: {}", set.replicas)])
     })
 }
 
@@ -89,13 +94,20 @@ pub fn unwanted(asked: &RebuildRequest, seen: &Snapshot) -> Option<Refusal> {
 pub fn begin(asked: &RebuildRequest, seen: &Snapshot) -> Result<Beginning<Rebuild>, Why> {
     let ordinal = asked.ordinal;
     // Checked first: a member on a node that does not respond does not respond either.
-    let claims = if asked.new_volume { volume::lost(seen, ordinal)? } else { volume::in_reach(seen, ordinal)? };
+    let claims = if asked.new_volume {
+        volume::lost(seen, ordinal)?
+    } else {
+        volume::in_reach(seen, ordinal)?
+    };
     let claims = match claims {
         Ok(claims) => claims,
         Err(refusal) => return Ok(Beginning::Refuse(refusal)),
     };
     if let Some(why) = taken(seen, ordinal).filter(|_| !asked.new_volume) {
-        let summary = format!("the data of {} cannot be marked while its pod exists: {why}", seen.pod_name(ordinal));
+        let summary = format!(
+            "the data of {} cannot be marked while its pod exists: {why}",
+            seen.pod_name(ordinal)
+        );
         let refusal = Refusal::new(&ONE_POD_ONLY, summary);
         return Ok(Beginning::Refuse(refusal.because(modes(seen, ordinal))));
     }
@@ -103,7 +115,11 @@ pub fn begin(asked: &RebuildRequest, seen: &Snapshot) -> Result<Beginning<Rebuil
         Ok(Ok(source)) => source,
         Ok(Err(refusal)) => return Ok(Beginning::Refuse(refusal)),
         Err(why) if source::crashes(seen, ordinal) => {
-            return Ok(Beginning::Wait { why: why.to_string(), limit: AGREE, then: None });
+            return Ok(Beginning::Wait {
+                why: why.to_string(),
+                limit: AGREE,
+                then: None,
+            });
         }
         Err(why) => return Err(why),
     };
@@ -135,7 +151,9 @@ impl Procedure for Rebuild {
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
         let (pod, name) = (seen.pod_name(self.ordinal), &seen.target.name);
-        Completion::new(format!("{pod} has taken an SST, and is Synced in the primary component of {name}."))
+        Completion::new(format!(
+            "{pod} has taken an SST, and is Synced in the primary component of {name}."
+        ))
     }
 
     fn pod(&self) -> Option<Ordinal> {
@@ -161,13 +179,18 @@ fn decide(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Result<Decision, W
         return Ok(decision);
     }
     if let Some(step) = stop_second(seen, rebuild) {
-        return Ok(Decision::Go(Plan { steps: vec![step], ..Plan::default() }));
+        return Ok(Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }));
     }
     let steps = forecast(seen, memo, rebuild)?;
     if steps.is_empty() {
         return Ok(match joined(seen, rebuild) {
             Ok(()) => Decision::Done,
-            Err(why) => source::rejects_account(seen).map_or_else(|| wait(why, JOIN), Decision::Refuse),
+            Err(why) => {
+                source::rejects_account(seen).map_or_else(|| wait(why, JOIN), Decision::Refuse)
+            }
         });
     }
     if rebuild.claims.is_empty()
@@ -184,13 +207,21 @@ fn decide(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Result<Decision, W
         Err(refusal) => return Ok(wait(refusal.summary, limit)),
     };
     if let Some(refusal) = source::spares(seen, &source, rebuild.ordinal, Load::Any)? {
-        return Ok(wait(format!("{}: {}", refusal.summary, refusal.because.join("; ")), limit));
+        return Ok(wait(
+            format!("{}: {}", refusal.summary, refusal.because.join("; ")),
+            limit,
+        ));
     }
     if let Some(refusal) = volume::came_back(seen, rebuild.ordinal, &rebuild.claims)? {
         return Ok(Decision::Refuse(refusal));
     }
     let losses = loss::of(seen, memo, rebuild).into_iter().collect();
-    Ok(Decision::Go(Plan { steps, losses, notes: notes(seen, memo, rebuild, &source), ..Plan::default() }))
+    Ok(Decision::Go(Plan {
+        steps,
+        losses,
+        notes: notes(seen, memo, rebuild, &source),
+        ..Plan::default()
+    }))
 }
 
 /// The remaining changes. What follows is only waited for.
@@ -200,27 +231,57 @@ fn forecast(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Result<Vec<Step>
     if rebuild.claims.is_empty() {
         if !rebuild.reset {
             if rebuild.datadir.is_none() && !memo.recovery.files.contains_key(&rebuild.ordinal) {
-                let say = format!("read the state files of {name} with a helper pod that mounts its volume read-only");
-                let act = Action::Read { ordinals: vec![rebuild.ordinal] };
-                steps.push(Step::new(format!("read the state files of {name}"), say, act));
+                let say = format!(
+                    "read the state files of {name} with a helper pod that mounts its volume read-only"
+                );
+                let act = Action::Read {
+                    ordinals: vec![rebuild.ordinal],
+                };
+                steps.push(Step::new(
+                    format!("read the state files of {name}"),
+                    say,
+                    act,
+                ));
             }
             let say = format!(
                 "mark the data of {name} in grastate.dat as not to be trusted, with a helper pod: at its next start it requests an SST"
             );
-            let read = memo.recovery.files.get(&rebuild.ordinal).map(|disk| disk.datadir.clone());
-            let likely = || seen.objects.stateful_set.layout.mounts.first().map(|mount| mount.path.clone());
+            let read = memo
+                .recovery
+                .files
+                .get(&rebuild.ordinal)
+                .map(|disk| disk.datadir.clone());
+            let likely = || {
+                seen.objects
+                    .stateful_set
+                    .layout
+                    .mounts
+                    .first()
+                    .map(|mount| mount.path.clone())
+            };
             let datadir = read.or_else(|| rebuild.datadir.clone()).or_else(likely);
-            let datadir = datadir.ok_or_else(|| Why::Failed(format!("the path of the data directory of {name} is unknown")))?;
-            let act =
-                Action::Reset { ordinal: rebuild.ordinal, datadir, pod: pod(seen, rebuild.ordinal).map(|pod| pod.uid.clone()) };
+            let datadir = datadir.ok_or_else(|| {
+                Why::Failed(format!(
+                    "the path of the data directory of {name} is unknown"
+                ))
+            })?;
+            let act = Action::Reset {
+                ordinal: rebuild.ordinal,
+                datadir,
+                pod: pod(seen, rebuild.ordinal).map(|pod| pod.uid.clone()),
+            };
             steps.push(Step::new(format!("mark {name}"), say, act).without_return());
         }
     } else {
         steps.extend(volume::replace(seen, rebuild.ordinal, &rebuild.claims)?);
     }
     if must_restart(seen, rebuild) {
-        let say = format!("delete the pod {name} with its own grace period, and wait until it has received an SST and is Synced");
-        let act = Action::DeletePods { ordinals: vec![rebuild.ordinal] };
+        let say = format!(
+            "delete the pod {name} with its own grace period, and wait until it has received an SST and is Synced"
+        );
+        let act = Action::DeletePods {
+            ordinals: vec![rebuild.ordinal],
+        };
         steps.push(Step::new(format!("restart {name}"), say, act).without_return());
     }
     Ok(steps)
@@ -229,12 +290,15 @@ fn forecast(seen: &Snapshot, memo: &Memo, rebuild: &Rebuild) -> Result<Vec<Step>
 /// Whether the pod runs on the old data. A container that crashed may have restarted after the mark was set; it is not disturbed while it
 /// receives its SST.
 fn must_restart(seen: &Snapshot, rebuild: &Rebuild) -> bool {
-    let Some(pod) = pod(seen, rebuild.ordinal).filter(|pod| pod.deletion.is_none()) else { return false };
+    let Some(pod) = pod(seen, rebuild.ordinal).filter(|pod| pod.deletion.is_none()) else {
+        return false;
+    };
     if (rebuild.reset || !rebuild.claims.is_empty()) && has_copy(seen, rebuild).is_ok() {
         return false;
     }
     let marked = disk(seen, rebuild.ordinal).is_some_and(|disk| !is_trusted(disk));
-    let old_server = rebuild.reset && marked && synced(seen, rebuild.ordinal, rebuild.state_uuid).is_ok();
+    let old_server =
+        rebuild.reset && marked && synced(seen, rebuild.ordinal, rebuild.state_uuid).is_ok();
     old_server || rebuild.pod.as_ref() == Some(&pod.uid) && !takes_copy(seen, rebuild)
 }
 
@@ -248,7 +312,9 @@ fn takes_copy(seen: &Snapshot, rebuild: &Rebuild) -> bool {
 fn has_copy(seen: &Snapshot, rebuild: &Rebuild) -> Result<(), String> {
     let name = seen.pod_name(rebuild.ordinal);
     let Some(pod) = pod(seen, rebuild.ordinal) else {
-        let why = source::held_back(seen, rebuild.ordinal).map(|why| format!(": {why}")).unwrap_or_default();
+        let why = source::held_back(seen, rebuild.ordinal)
+            .map(|why| format!(": {why}"))
+            .unwrap_or_default();
         return Err(format!("{name} has no pod yet{why}"));
     };
     if pod.deletion.is_some() {
@@ -260,11 +326,20 @@ fn has_copy(seen: &Snapshot, rebuild: &Rebuild) -> Result<(), String> {
     volume::is_new(seen, rebuild.ordinal, &rebuild.claims)?;
     synced(seen, rebuild.ordinal, rebuild.state_uuid)?;
     let member = &seen.members[&rebuild.ordinal];
-    let disk = member.files.known().map_err(|why| format!("the files of {name} are not known: {why}"))?;
-    if disk.grastate.parsed().is_some_and(|state| state.uuid == rebuild.state_uuid) {
+    let disk = member
+        .files
+        .known()
+        .map_err(|why| format!("the files of {name} are not known: {why}"))?;
+    if disk
+        .grastate
+        .parsed()
+        .is_some_and(|state| state.uuid == rebuild.state_uuid)
+    {
         Ok(())
     } else {
-        Err(format!("{name} is Synced, but its grastate.dat does not show that it has received an SST"))
+        Err(format!(
+            "{name} is Synced, but its grastate.dat does not show that it has received an SST"
+        ))
     }
 }
 
@@ -276,9 +351,20 @@ fn joined(seen: &Snapshot, rebuild: &Rebuild) -> Result<(), String> {
     let [one] = primaries[..] else {
         return Err("the members do not see each other in one primary component yet".to_owned());
     };
-    let missing = rebuild.with.iter().chain([&rebuild.ordinal]).filter(|ordinal| !one.ordinals.contains(ordinal));
+    let missing = rebuild
+        .with
+        .iter()
+        .chain([&rebuild.ordinal])
+        .filter(|ordinal| !one.ordinals.contains(ordinal));
     let missing: Vec<String> = missing.map(|ordinal| seen.pod_name(*ordinal)).collect();
-    if missing.is_empty() { Ok(()) } else { Err(format!("{} is not in the primary component", missing.join(", "))) }
+    if missing.is_empty() {
+        Ok(())
+    } else {
+        Err(format!(
+            "{} is not in the primary component",
+            missing.join(", ")
+        ))
+    }
 }
 
 /// A member that is Primary without the others has bootstrapped a second cluster: it is stopped at once (safety A7).
@@ -287,19 +373,32 @@ fn stop_second(seen: &Snapshot, rebuild: &Rebuild) -> Option<Step> {
     let restarted = rebuild.pod.as_ref() != Some(&pod.uid)
         && (rebuild.reset || volume::is_new(seen, rebuild.ordinal, &rebuild.claims).is_ok());
     let groups = Groups::of(seen);
-    let apart = groups.primaries().any(|one| one.ordinals.iter().eq([&rebuild.ordinal]) && one.others.is_empty());
-    let others = groups.primaries().any(|one| one.ordinals.is_superset(&rebuild.with));
+    let apart = groups
+        .primaries()
+        .any(|one| one.ordinals.iter().eq([&rebuild.ordinal]) && one.others.is_empty());
+    let others = groups
+        .primaries()
+        .any(|one| one.ordinals.is_superset(&rebuild.with));
     (restarted && apart && others).then(|| {
-        let say = format!("stop {} again: it bootstrapped a second cluster instead of joining", pod.name);
-        let act = Action::DeletePods { ordinals: vec![rebuild.ordinal] };
-        Step { emergency: true, ..Step::new(format!("stop the second cluster in {}", pod.name), say, act) }
+        let say = format!(
+            "stop {} again: it bootstrapped a second cluster instead of joining",
+            pod.name
+        );
+        let act = Action::DeletePods {
+            ordinals: vec![rebuild.ordinal],
+        };
+        Step {
+            emergency: true,
+            ..Step::new(format!("stop the second cluster in {}", pod.name), say, act)
+        }
     })
 }
 
 fn bootstrapped_apart(seen: &Snapshot, rebuild: &Rebuild) -> Refusal {
     let (pod, set) = (seen.pod_name(rebuild.ordinal), &seen.target.name);
-    let summary =
-        format!("{pod} bootstrapped a second cluster instead of joining; its pod was deleted, and {set} starts it again");
+    let summary = format!(
+        "{pod} bootstrapped a second cluster instead of joining; its pod was deleted, and {set} starts it again"
+    );
     Refusal::new(&rules::SECOND_CLUSTER, summary)
         .because([format!("rebuilt: {pod}")])
         .plugin(&format!("status {set}"))
@@ -333,8 +432,22 @@ fn disk(seen: &Snapshot, ordinal: Ordinal) -> Option<&Disk> {
 
 fn modes(seen: &Snapshot, ordinal: Ordinal) -> Vec<String> {
     let own: Vec<String> = seen.objects.stateful_set.claims_of(ordinal).collect();
-    let claims = seen.objects.claims.known().into_iter().flatten().filter(|claim| own.contains(&claim.name));
-    claims.map(|claim| format!("spec.accessModes of PVC {}: {}", claim.name, claim.access_modes.join(", "))).collect()
+    let claims = seen
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter(|claim| own.contains(&claim.name));
+    claims
+        .map(|claim| {
+            format!(
+                "spec.accessModes of PVC {}: {}",
+                claim.name,
+                claim.access_modes.join(", ")
+            )
+        })
+        .collect()
 }
 
 /// Whether a server that starts there would trust its own position.

@@ -62,11 +62,22 @@ pub fn begin(asked: &RebuildRequest, seen: &Snapshot) -> Result<Option<Beginning
 }
 
 /// What the journal stores, or why the rebuild cannot begin.
-fn renewed(asked: &RebuildRequest, seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<Result<Renewed, Refusal>, Why> {
-    if let Some(refusal) = manager::rebuild::left_to_operator(seen, asked.ordinal, asked.new_volume, primary) {
+fn renewed(
+    asked: &RebuildRequest,
+    seen: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Result<Result<Renewed, Refusal>, Why> {
+    if let Some(refusal) =
+        manager::rebuild::left_to_operator(seen, asked.ordinal, asked.new_volume, primary)
+    {
         return Ok(Err(refusal));
     }
-    let lost = if asked.new_volume { volume::lost(seen, ordinal)? } else { volume::in_reach(seen, ordinal)? };
+    let lost = if asked.new_volume {
+        volume::lost(seen, ordinal)?
+    } else {
+        volume::in_reach(seen, ordinal)?
+    };
     Ok(lost.and_then(|lost| {
         if server(seen, primary).is_none() {
             let (name, source) = (&seen.target.name, seen.pod_name(primary));
@@ -79,8 +90,18 @@ fn renewed(asked: &RebuildRequest, seen: &Snapshot, ordinal: Ordinal, primary: O
         } else if donor == primary {
             return Err(no_account(seen, ordinal));
         }
-        let datadir = disk(seen, ordinal).map_or(datadir, |disk| &disk.datadir).to_owned();
-        Ok(Renewed { ordinal, primary, datadir, mark: seen.taken.to_string(), lost, copied: false, placed: false })
+        let datadir = disk(seen, ordinal)
+            .map_or(datadir, |disk| &disk.datadir)
+            .to_owned();
+        Ok(Renewed {
+            ordinal,
+            primary,
+            datadir,
+            mark: seen.taken.to_string(),
+            lost,
+            copied: false,
+            placed: false,
+        })
     }))
 }
 
@@ -89,21 +110,37 @@ fn primary(seen: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal
     let (name, pod) = (&seen.target.name, seen.pod_name(ordinal));
     let found = match Topology::of(seen) {
         Topology::Galera => None,
-        Topology::Replication { primary: Primary::Pod(primary) } => Some(primary),
-        Topology::Replication { primary: Primary::Outside { host, port } } => {
-            let summary = format!("{pod} replicates from {host}:{port}, and `rebuild` copies only within a StatefulSet");
-            let because = ["take a backup of that server, and set up the replica from it again".to_owned()];
-            return Err(Refusal::new(&REPLICA_STAYS, summary).because(because).plugin(&format!("status {name}")));
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Some(primary),
+        Topology::Replication {
+            primary: Primary::Outside { host, port },
+        } => {
+            let summary = format!(
+                "{pod} replicates from {host}:{port}, and `rebuild` copies only within a StatefulSet"
+            );
+            let because =
+                ["take a backup of that server, and set up the replica from it again".to_owned()];
+            return Err(Refusal::new(&REPLICA_STAYS, summary)
+                .because(because)
+                .plugin(&format!("status {name}")));
         }
-        _ if seen.expected().all(|(other, _)| server(seen, other).is_none()) => None,
+        _ if seen
+            .expected()
+            .all(|(other, _)| server(seen, other).is_none()) =>
+        {
+            None
+        }
         _ => Some(primary_for(seen, ordinal).ok_or_else(|| {
-            let summary = format!("{name} has no single primary from which {pod} could get its data");
+            let summary =
+                format!("{name} has no single primary from which {pod} could get its data");
             Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("status {name}"))
         })?),
     };
     match found {
         Some(primary) if primary == ordinal => {
-            let summary = format!("{pod} is the primary of {name}: make another server the primary first");
+            let summary =
+                format!("{pod} is the primary of {name}: make another server the primary first");
             Err(Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("switchover {name}")))
         }
         found => Ok(found),
@@ -135,10 +172,13 @@ fn in_the_way(
         return Some(Refusal::new(&rules::ONE_POD_ONLY, summary).because(modes(seen, ordinal)));
     }
     if pod(seen, ordinal).is_none() {
-        let summary = format!("{pod_name} has no pod now, so it is unknown on which node its volume can be mounted");
+        let summary = format!(
+            "{pod_name} has no pod now, so it is unknown on which node its volume can be mounted"
+        );
         return Some(Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("status {name}")));
     }
-    if let Some(refusal) = no_room(seen, ordinal, donor).or_else(|| files_elsewhere(seen, ordinal)) {
+    if let Some(refusal) = no_room(seen, ordinal, donor).or_else(|| files_elsewhere(seen, ordinal))
+    {
         return Some(refusal);
     }
     let loss = loss(seen, ordinal, primary)?;
@@ -158,10 +198,17 @@ fn in_the_way(
 
 /// The refusal if files of the old data would stay beside the new one: binary logs with other transactions, or a redo log.
 fn files_elsewhere(seen: &Snapshot, ordinal: Ordinal) -> Option<Refusal> {
-    let stays = seen.folders(ordinal).into_iter().skip(1).find(|folder| !folder.medium.ends_with_pod())?;
+    let stays = seen
+        .folders(ordinal)
+        .into_iter()
+        .skip(1)
+        .find(|folder| !folder.medium.ends_with_pod())?;
     let pod = seen.pod_name(ordinal);
-    let summary = format!("{pod} has files outside of its data directory, and `rebuild` replaces only that directory");
-    let refusal = Refusal::new(&REPLICA_STAYS, summary).because([format!("{}: {}", stays.contents, stays.path)]);
+    let summary = format!(
+        "{pod} has files outside of its data directory, and `rebuild` replaces only that directory"
+    );
+    let refusal = Refusal::new(&REPLICA_STAYS, summary)
+        .because([format!("{}: {}", stays.contents, stays.path)]);
     Some(refusal.plugin(&format!("status {}", seen.target.name)))
 }
 
@@ -171,38 +218,60 @@ fn no_room(seen: &Snapshot, ordinal: Ordinal, donor: Ordinal) -> Option<Refusal>
     (space.available < needed).then(|| {
         let (name, pod) = (&seen.target.name, seen.pod_name(ordinal));
         let summary = format!("the volume of {pod} has no room for a copy beside the old data");
-        let because = [format!("space for the copy: {} MiB", needed >> 20), format!("free: {} MiB", space.available >> 20)];
+        let because = [
+            format!("space for the copy: {} MiB", needed >> 20),
+            format!("free: {} MiB", space.available >> 20),
+        ];
         let size = (space.total + needed - space.available).div_ceil(1 << 30);
-        Refusal::new(&REPLICA_STAYS, summary).because(because).plugin(&format!("pvc expand {name} --size {size}Gi"))
+        Refusal::new(&REPLICA_STAYS, summary)
+            .because(because)
+            .plugin(&format!("pvc expand {name} --size {size}Gi"))
     })
 }
 
 /// The space that a copy of this server needs, a tenth more than its data. `None`: it is not known.
 fn needed(seen: &Snapshot, donor: Ordinal) -> Option<u64> {
-    disk(seen, donor)?.data_bytes.map(|bytes| bytes + bytes / 10)
+    disk(seen, donor)?
+        .data_bytes
+        .map(|bytes| bytes + bytes / 10)
 }
 
 /// The transactions that only this replica has, up to the last one, in the words that accept their loss.
 fn loss(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<Loss> {
     let pod = seen.pod_name(ordinal);
-    let Some(own) = server(seen, ordinal) else { return Some(Loss(format!("{pod}:unread"))) };
+    let Some(own) = server(seen, ordinal) else {
+        return Some(Loss(format!("{pod}:unread")));
+    };
     let primary = server(seen, primary)?;
     let errant = own.errant(primary).into_iter();
-    let errant: Vec<String> = errant.map(|own| format!("{pod}:{}-{}-{}", own.domain, own.server, own.to)).collect();
+    let errant: Vec<String> = errant
+        .map(|own| format!("{pod}:{}-{}-{}", own.domain, own.server, own.to))
+        .collect();
     (!errant.is_empty()).then(|| Loss(errant.join("+")))
 }
 
 /// The server that is copied, and its data directory: another replica if possible, so that the primary has no additional load.
 fn donor(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<(Ordinal, &str), Refusal> {
-    let others = seen.expected().map(|(other, _)| other).filter(|other| ![ordinal, primary].contains(other));
+    let others = seen
+        .expected()
+        .map(|(other, _)| other)
+        .filter(|other| ![ordinal, primary].contains(other));
     let mut reasons = Vec::new();
     for other in others {
         match gives(seen, other) {
             Ok(_) if !server(seen, other).is_some_and(|replica| replica.is_full_replica()) => {
-                reasons.push(format!("{} has a replication filter, so it may lack rows", seen.pod_name(other)));
+                reasons.push(format!(
+                    "{} has a replication filter, so it may lack rows",
+                    seen.pod_name(other)
+                ));
             }
-            Ok(datadir) if following(seen, other, primary) == Following::Yes => return Ok((other, datadir)),
-            Ok(_) => reasons.push(format!("{} does not replicate from the primary", seen.pod_name(other))),
+            Ok(datadir) if following(seen, other, primary) == Following::Yes => {
+                return Ok((other, datadir));
+            }
+            Ok(_) => reasons.push(format!(
+                "{} does not replicate from the primary",
+                seen.pod_name(other)
+            )),
             Err(why) => reasons.push(format!("{}: {why}", seen.pod_name(other))),
         }
     }
@@ -210,9 +279,14 @@ fn donor(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<(Ordinal
     match disk(seen, primary).filter(|_| logs) {
         Some(disk) => Ok((primary, &disk.datadir)),
         None => {
-            reasons.push(format!("{} does not respond, or has no binary log", seen.pod_name(primary)));
+            reasons.push(format!(
+                "{} does not respond, or has no binary log",
+                seen.pod_name(primary)
+            ));
             let summary = format!("no server of {} can be copied", seen.target.name);
-            Err(Refusal::new(&REPLICA_STAYS, summary).because(reasons).plugin(&format!("status {}", seen.target.name)))
+            Err(Refusal::new(&REPLICA_STAYS, summary)
+                .because(reasons)
+                .plugin(&format!("status {}", seen.target.name)))
         }
     }
 }
@@ -224,7 +298,9 @@ impl Procedure for Renewed {
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
         let (pod, primary) = (seen.pod_name(self.ordinal), seen.pod_name(self.primary));
-        Completion::new(format!("{pod} has a new copy of the data, and replicates from {primary}."))
+        Completion::new(format!(
+            "{pod} has a new copy of the data, and replicates from {primary}."
+        ))
     }
 
     fn back(&self, seen: &Snapshot, _memo: &Memo, begun: &[Begun]) -> Decision {
@@ -236,7 +312,10 @@ impl Procedure for Renewed {
     }
 
     fn learns(&mut self, act: &Action, _learned: &Learned, _aborting: bool) {
-        if matches!(act, Action::Copy { .. } | Action::Place { .. } | Action::Discard { .. }) {
+        if matches!(
+            act,
+            Action::Copy { .. } | Action::Place { .. } | Action::Discard { .. }
+        ) {
             self.copied = matches!(act, Action::Copy { .. });
             self.placed = matches!(act, Action::Place { .. });
         }
@@ -266,15 +345,26 @@ fn decide(seen: &Snapshot, renewed: &Renewed) -> Result<Decision, Why> {
         }
         if !is_parked(seen, ordinal) {
             // What the StatefulSet starts on an empty volume is no replica, and clients must not use it: it stops before the copy begins.
-            let at = if renewed.lost.is_empty() { left.len() } else { 0 };
+            let at = if renewed.lost.is_empty() {
+                left.len()
+            } else {
+                0
+            };
             // No finalizer can be added to a pod that is being deleted: the next pod gets it.
-            let stopping = pod(seen, ordinal).is_some_and(|pod| pod.deletion.is_some() && !pod.parked);
+            let stopping =
+                pod(seen, ordinal).is_some_and(|pod| pod.deletion.is_some() && !pod.parked);
             if steps.is_empty() && at == 0 && stopping {
-                return Ok(wait(format!("{} is stopping", seen.pod_name(ordinal)), BACK));
+                return Ok(wait(
+                    format!("{} is stopping", seen.pod_name(ordinal)),
+                    BACK,
+                ));
             }
             left.insert(at, park(seen, ordinal));
             if renewed.lost.is_empty() && server(seen, renewed.primary).is_none() {
-                return Ok(wait(format!("{} does not respond", seen.pod_name(renewed.primary)), BACK));
+                return Ok(wait(
+                    format!("{} does not respond", seen.pod_name(renewed.primary)),
+                    BACK,
+                ));
             }
             // Until it stops, the replica may get transactions that were not accepted as a loss.
             losses.extend(loss(seen, ordinal, renewed.primary).filter(|_| renewed.lost.is_empty()));
@@ -282,8 +372,17 @@ fn decide(seen: &Snapshot, renewed: &Renewed) -> Result<Decision, Why> {
         steps.extend(left);
         steps.push(place(seen, renewed));
     }
-    steps.push(start(seen, renewed, "on the copy, and wait until it has caught up"));
-    Ok(Decision::Go(Plan { steps, losses, notes, ..Plan::default() }))
+    steps.push(start(
+        seen,
+        renewed,
+        "on the copy, and wait until it has caught up",
+    ));
+    Ok(Decision::Go(Plan {
+        steps,
+        losses,
+        notes,
+        ..Plan::default()
+    }))
 }
 
 /// The steps that replace a lost volume. An error: what has to be done or waited for first.
@@ -297,10 +396,20 @@ fn new_volume(seen: &Snapshot, renewed: &Renewed) -> Result<Result<Vec<Step>, De
         return Ok(Err(Decision::Refuse(refusal)));
     }
     let mut steps = volume::replace(seen, ordinal, lost)?;
-    let old = pod(seen, ordinal).filter(|pod| pod.deletion.is_none() && volume::is_new(seen, ordinal, lost).is_err());
+    let old = pod(seen, ordinal)
+        .filter(|pod| pod.deletion.is_none() && volume::is_new(seen, ordinal, lost).is_err());
     if old.is_some() {
-        let act = Action::DeletePods { ordinals: vec![ordinal] };
-        steps.push(Step::new(format!("restart {name}"), format!("delete the pod {name} of the lost node"), act).without_return());
+        let act = Action::DeletePods {
+            ordinals: vec![ordinal],
+        };
+        steps.push(
+            Step::new(
+                format!("restart {name}"),
+                format!("delete the pod {name} of the lost node"),
+                act,
+            )
+            .without_return(),
+        );
     }
     if !steps.is_empty() {
         return Ok(Ok(steps));
@@ -319,7 +428,9 @@ fn new_volume(seen: &Snapshot, renewed: &Renewed) -> Result<Result<Vec<Step>, De
 
 fn park(seen: &Snapshot, ordinal: Ordinal) -> Step {
     let pod = seen.pod_name(ordinal);
-    let say = format!("stop the server of {pod}, and keep the StatefulSet from starting it again meanwhile");
+    let say = format!(
+        "stop the server of {pod}, and keep the StatefulSet from starting it again meanwhile"
+    );
     Step::new(format!("stop {pod}"), say, Action::Park { ordinal })
 }
 
@@ -335,18 +446,41 @@ fn is_parked(seen: &Snapshot, ordinal: Ordinal) -> bool {
 
 fn copy(seen: &Snapshot, renewed: &Renewed, donor: Ordinal) -> Step {
     let (pod, source) = (seen.pod_name(renewed.ordinal), seen.pod_name(donor));
-    let place = if renewed.lost.is_empty() { "volume" } else { "new volume" };
-    let say = format!("copy the data of {source} with mariadb-backup to the {place} of {pod}, beside the existing data");
+    let place = if renewed.lost.is_empty() {
+        "volume"
+    } else {
+        "new volume"
+    };
+    let say = format!(
+        "copy the data of {source} with mariadb-backup to the {place} of {pod}, beside the existing data"
+    );
     let (datadir, mark) = (renewed.datadir.clone(), renewed.mark.clone());
-    Step::new(format!("copy to {pod}"), say, Action::Copy { ordinal: renewed.ordinal, donor, datadir, mark })
+    Step::new(
+        format!("copy to {pod}"),
+        say,
+        Action::Copy {
+            ordinal: renewed.ordinal,
+            donor,
+            datadir,
+            mark,
+        },
+    )
 }
 
 fn place(seen: &Snapshot, renewed: &Renewed) -> Step {
     let pod = seen.pod_name(renewed.ordinal);
-    let old = if renewed.lost.is_empty() { "old data" } else { "empty database" };
+    let old = if renewed.lost.is_empty() {
+        "old data"
+    } else {
+        "empty database"
+    };
     let say = format!("replace the {old} of {pod} by the copy");
     let (datadir, mark) = (renewed.datadir.clone(), renewed.mark.clone());
-    let act = Action::Place { ordinal: renewed.ordinal, datadir, mark };
+    let act = Action::Place {
+        ordinal: renewed.ordinal,
+        datadir,
+        mark,
+    };
     Step::new(format!("replace the data of {pod}"), say, act).without_return()
 }
 
@@ -355,7 +489,9 @@ fn start(seen: &Snapshot, renewed: &Renewed, how: &str) -> Step {
     Step::new(
         format!("start {pod}"),
         format!("let the StatefulSet start {pod} {how}"),
-        Action::Unpark { ordinal: renewed.ordinal },
+        Action::Unpark {
+            ordinal: renewed.ordinal,
+        },
     )
 }
 
@@ -363,15 +499,34 @@ fn start(seen: &Snapshot, renewed: &Renewed, how: &str) -> Step {
 fn started(seen: &Snapshot, renewed: &Renewed) -> Decision {
     let (ordinal, primary) = (renewed.ordinal, renewed.primary);
     let pod = seen.pod_name(ordinal);
-    let Some(replica) = server(seen, ordinal) else { return wait(format!("{pod} is starting"), BACK) };
-    let unasked = |step: Step| Decision::Go(Plan { steps: vec![Step { unasked: true, ..step }], ..Plan::default() });
+    let Some(replica) = server(seen, ordinal) else {
+        return wait(format!("{pod} is starting"), BACK);
+    };
+    let unasked = |step: Step| {
+        Decision::Go(Plan {
+            steps: vec![Step {
+                unasked: true,
+                ..step
+            }],
+            ..Plan::default()
+        })
+    };
     if !replica.read_only {
-        let say = format!("make {pod} read-only: it is a replica, but its configuration does not set read_only");
-        return unasked(Step::new(format!("close {pod}"), say, Action::MakeReadOnly { ordinal }));
+        let say = format!(
+            "make {pod} read-only: it is a replica, but its configuration does not set read_only"
+        );
+        return unasked(Step::new(
+            format!("close {pod}"),
+            say,
+            Action::MakeReadOnly { ordinal },
+        ));
     }
     match following(seen, ordinal, primary) {
         Following::No => {
-            let primary_move = PrimaryMove { promoting: true, ..PrimaryMove::new(ordinal, primary) };
+            let primary_move = PrimaryMove {
+                promoting: true,
+                ..PrimaryMove::new(ordinal, primary)
+            };
             unasked(primary_move.follow(seen, vec![ordinal]))
         }
         Following::Waits(why) => wait(why, BACK),
@@ -389,31 +544,58 @@ fn back(seen: &Snapshot, renewed: &Renewed, steps: &[Begun]) -> Decision {
         return decide(seen, renewed).unwrap_or_else(|why| wait(why.to_string(), BACK));
     }
     let mut steps = Vec::new();
-    if begun(|act| matches!(act, Action::Copy { .. })) && !begun(|act| matches!(act, Action::Discard { .. })) || renewed.copied {
+    if begun(|act| matches!(act, Action::Copy { .. }))
+        && !begun(|act| matches!(act, Action::Discard { .. }))
+        || renewed.copied
+    {
         let (pod, datadir) = (seen.pod_name(renewed.ordinal), renewed.datadir.clone());
-        let act = Action::Discard { ordinal: renewed.ordinal, datadir };
-        steps.push(Step::new(format!("delete the copy of {pod}"), format!("delete the copy beside the data of {pod}"), act));
+        let act = Action::Discard {
+            ordinal: renewed.ordinal,
+            datadir,
+        };
+        steps.push(Step::new(
+            format!("delete the copy of {pod}"),
+            format!("delete the copy beside the data of {pod}"),
+            act,
+        ));
     }
     if is_held(seen, renewed.ordinal) {
         steps.push(start(seen, renewed, "again, on its old data"));
     }
-    if steps.is_empty() { Decision::Done } else { Decision::Go(Plan { steps, ..Plan::default() }) }
+    if steps.is_empty() {
+        Decision::Done
+    } else {
+        Decision::Go(Plan {
+            steps,
+            ..Plan::default()
+        })
+    }
 }
 
 fn notes(seen: &Snapshot, renewed: &Renewed, donor: Ordinal) -> Vec<String> {
     let (pod, source) = (seen.pod_name(renewed.ordinal), seen.pod_name(donor));
     let needed = needed(seen, donor);
-    let size = needed.map_or_else(String::new, |bytes| format!(" (at most {} MiB)", bytes >> 20));
-    let from =
-        format!("The data is copied from {source}{size}, which stays in service. The copy goes from pod to pod unencrypted.");
+    let size = needed.map_or_else(String::new, |bytes| {
+        format!(" (at most {} MiB)", bytes >> 20)
+    });
+    let from = format!(
+        "The data is copied from {source}{size}, which stays in service. The copy goes from pod to pod unencrypted."
+    );
     if !renewed.lost.is_empty() {
         return vec![from];
     }
     let is_known = needed.is_some() && disk(seen, renewed.ordinal).is_some();
-    let room = format!("It is unknown whether the volume of {pod} has room for the copy beside the old data.");
-    let special = server(seen, renewed.ordinal).filter(|own| !own.channels.is_empty()).and_then(incomplete);
-    let special =
-        special.map(|what| format!("{pod} {what}. Unless its configuration sets that, set it up again after the rebuild."));
+    let room = format!(
+        "It is unknown whether the volume of {pod} has room for the copy beside the old data."
+    );
+    let special = server(seen, renewed.ordinal)
+        .filter(|own| !own.channels.is_empty())
+        .and_then(incomplete);
+    let special = special.map(|what| {
+        format!(
+            "{pod} {what}. Unless its configuration sets that, set it up again after the rebuild."
+        )
+    });
     [format!("{from} {pod} stops when the copy is complete.")]
         .into_iter()
         .chain((!is_known).then_some(room))

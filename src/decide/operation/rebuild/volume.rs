@@ -31,32 +31,56 @@ fn stand(seen: &Snapshot, name: &str) -> Result<Stand, Why> {
         return Ok(Stand::Lost(format!("node {name}: it no longer exists")));
     };
     if node.is_out_of_service() {
-        return Ok(Stand::Lost(format!("taint of node {name}: {OUT_OF_SERVICE}")));
+        return Ok(Stand::Lost(format!(
+            "taint of node {name}: {OUT_OF_SERVICE}"
+        )));
     }
-    Ok(if node.ready == NodeReady::Yes { Stand::Here } else { Stand::Away })
+    Ok(if node.ready == NodeReady::Yes {
+        Stand::Here
+    } else {
+        Stand::Away
+    })
 }
 
 fn claims(seen: &Snapshot, ordinal: Ordinal) -> Result<Vec<&Claim>, Why> {
     let all = seen.objects.claims.known().map_err(Clone::clone)?;
     let names: Vec<String> = seen.objects.stateful_set.claims_of(ordinal).collect();
-    Ok(all.iter().filter(|claim| names.contains(&claim.name)).collect())
+    Ok(all
+        .iter()
+        .filter(|claim| names.contains(&claim.name))
+        .collect())
 }
 
 /// The nodes of the member: that of its pod, and those of its volumes.
 fn nodes(seen: &Snapshot, ordinal: Ordinal) -> Result<Vec<String>, Why> {
     let own = pod(seen, ordinal).and_then(|pod| pod.node.clone());
-    Ok(own.into_iter().chain(claims(seen, ordinal)?.into_iter().filter_map(|claim| node_of(seen, claim).cloned())).collect())
+    Ok(own
+        .into_iter()
+        .chain(
+            claims(seen, ordinal)?
+                .into_iter()
+                .filter_map(|claim| node_of(seen, claim).cloned()),
+        )
+        .collect())
 }
 
 /// Without `--new-volume`: whether the old volume can be reached. Then no PVC is replaced.
 pub fn in_reach(seen: &Snapshot, ordinal: Ordinal) -> Result<Result<Claims, Refusal>, Why> {
     let name = seen.pod_name(ordinal);
     // Without permission to read nodes, a helper pod that cannot be scheduled shows it.
-    let nodes = if seen.objects.nodes.known().is_ok() { nodes(seen, ordinal)? } else { Vec::new() };
+    let nodes = if seen.objects.nodes.known().is_ok() {
+        nodes(seen, ordinal)?
+    } else {
+        Vec::new()
+    };
     for node in nodes {
         match stand(seen, &node)? {
             Stand::Here => {}
-            Stand::Lost(proof) if !claims(seen, ordinal)?.iter().any(|claim| node_of(seen, claim) == Some(&node)) => {
+            Stand::Lost(proof)
+                if !claims(seen, ordinal)?
+                    .iter()
+                    .any(|claim| node_of(seen, claim) == Some(&node)) =>
+            {
                 let summary = format!(
                     "the pod {name} is still bound to its node {node}, which is gone; its volume is not known to be there"
                 );
@@ -64,7 +88,9 @@ pub fn in_reach(seen: &Snapshot, ordinal: Ordinal) -> Result<Result<Claims, Refu
                 return Ok(Err(refusal.kubectl(&format!("describe pod {name}"))));
             }
             Stand::Lost(proof) => {
-                let summary = format!("the volume of {name} is lost with its node {node}: it needs a new one");
+                let summary = format!(
+                    "the volume of {name} is lost with its node {node}: it needs a new one"
+                );
                 let refusal = Refusal::new(&rules::NODE_AWAY, summary).because([proof]);
                 return Ok(Err(refusal.plugin(&format!("rebuild {name} --new-volume"))));
             }
@@ -79,15 +105,26 @@ pub fn lost(seen: &Snapshot, ordinal: Ordinal) -> Result<Result<Claims, Refusal>
     let name = seen.pod_name(ordinal);
     let mut lost = Claims::new();
     for claim in claims(seen, ordinal)? {
-        let Some(node) = node_of(seen, claim) else { continue };
+        let Some(node) = node_of(seen, claim) else {
+            continue;
+        };
         match stand(seen, node)? {
             Stand::Here => {}
             Stand::Away => return Ok(Err(away(&name, node))),
             Stand::Lost(_) if claim.provisioner.is_none() => {
-                let class = claim.storage_class.as_deref().unwrap_or("its storage class");
-                let summary = format!("no new volume would be created for PVC {}: {class} has no provisioner", claim.name);
+                let class = claim
+                    .storage_class
+                    .as_deref()
+                    .unwrap_or("its storage class");
+                let summary = format!(
+                    "no new volume would be created for PVC {}: {class} has no provisioner",
+                    claim.name
+                );
                 return Ok(Err(Refusal::new(&rules::VOLUME_STAYS, summary)
-                    .because([format!("annotation volume.kubernetes.io/storage-provisioner of PVC {}: none", claim.name)])
+                    .because([format!(
+                        "annotation volume.kubernetes.io/storage-provisioner of PVC {}: none",
+                        claim.name
+                    )])
                     .kubectl(&format!("get pvc {} -o yaml", claim.name))));
             }
             Stand::Lost(_) => {
@@ -101,7 +138,9 @@ pub fn lost(seen: &Snapshot, ordinal: Ordinal) -> Result<Result<Claims, Refusal>
         lost.clear();
     }
     if lost.is_empty() {
-        let summary = format!("no volume of {name} is lost with its node, so it can be rebuilt on the old one");
+        let summary = format!(
+            "no volume of {name} is lost with its node, so it can be rebuilt on the old one"
+        );
         let told = claims(seen, ordinal)?.into_iter().map(|claim| {
             let node = node_of(seen, claim).map_or("none is known", String::as_str);
             format!("node of PVC {}: {node}", claim.name)
@@ -114,18 +153,24 @@ pub fn lost(seen: &Snapshot, ordinal: Ordinal) -> Result<Result<Claims, Refusal>
 }
 
 fn away(name: &str, node: &str) -> Refusal {
-    let summary = format!("the node {node} with the data of {name} does not respond; that does not prove that it is lost");
+    let summary = format!(
+        "the node {node} with the data of {name} does not respond; that does not prove that it is lost"
+    );
     Refusal::new(&rules::NODE_AWAY, summary)
         .because([format!("node {node}: NotReady")])
         .kubectl(&format!("describe node {node}"))
-        .kubectl(&format!("taint node {node} {OUT_OF_SERVICE}=nodeshutdown:NoExecute"))
+        .kubectl(&format!(
+            "taint node {node} {OUT_OF_SERVICE}=nodeshutdown:NoExecute"
+        ))
 }
 
 /// The steps that replace the lost PVCs. Kubernetes keeps a PVC as long as a pod on a node uses it, and the StatefulSet creates a new one
 /// together with the next pod.
 pub fn replace(seen: &Snapshot, ordinal: Ordinal, lost: &Claims) -> Result<Vec<Step>, Why> {
     let claims = claims(seen, ordinal)?;
-    let open = claims.iter().filter(|claim| lost.get(&claim.name) == Some(&claim.uid) && claim.deletion.is_none());
+    let open = claims
+        .iter()
+        .filter(|claim| lost.get(&claim.name) == Some(&claim.uid) && claim.deletion.is_none());
     Ok(open
         .map(|claim| {
             let say =
@@ -138,14 +183,19 @@ pub fn replace(seen: &Snapshot, ordinal: Ordinal, lost: &Claims) -> Result<Vec<S
 
 /// The refusal if the node of a PVC that would be deleted is back: its data is not lost.
 pub fn came_back(seen: &Snapshot, ordinal: Ordinal, lost: &Claims) -> Result<Option<Refusal>, Why> {
-    for claim in claims(seen, ordinal)?.into_iter().filter(|claim| claim.deletion.is_none()) {
+    for claim in claims(seen, ordinal)?
+        .into_iter()
+        .filter(|claim| claim.deletion.is_none())
+    {
         if lost.get(&claim.name) == Some(&claim.uid)
             && let Some(node) = node_of(seen, claim)
             && !matches!(stand(seen, node)?, Stand::Lost(_))
         {
             let name = seen.pod_name(ordinal);
             let summary = format!("the node {node} is back, and with it the volume of {name}");
-            return Ok(Some(Refusal::new(&rules::VOLUME_STAYS, summary).plugin(&format!("rebuild {name}"))));
+            return Ok(Some(
+                Refusal::new(&rules::VOLUME_STAYS, summary).plugin(&format!("rebuild {name}")),
+            ));
         }
     }
     Ok(None)
@@ -157,7 +207,10 @@ pub fn is_new(seen: &Snapshot, ordinal: Ordinal, lost: &Claims) -> Result<(), St
         return Ok(());
     }
     let now = claims(seen, ordinal).map_err(|why| why.to_string())?;
-    match lost.iter().find(|(name, uid)| !now.iter().any(|claim| claim.name == **name && claim.uid != **uid)) {
+    match lost.iter().find(|(name, uid)| {
+        !now.iter()
+            .any(|claim| claim.name == **name && claim.uid != **uid)
+    }) {
         Some((name, _)) => Err(format!("there is no new PVC {name} yet")),
         None => Ok(()),
     }

@@ -39,8 +39,13 @@ pub struct ReplaceRequest {
 
 impl ReplaceRequest {
     pub(in crate::decide::operation) fn flags(&self) -> String {
-        let until = self.point.until.map_or_else(String::new, |until| format!(" --to-time {until}"));
-        let members = self.members.map_or_else(String::new, |members| format!(" --replicas {members}"));
+        let until = self
+            .point
+            .until
+            .map_or_else(String::new, |until| format!(" --to-time {until}"));
+        let members = self
+            .members
+            .map_or_else(String::new, |members| format!(" --replicas {members}"));
         format!(" --method physical --from {}{until}{members}", self.from)
     }
 }
@@ -58,34 +63,90 @@ pub(super) fn examine(
     stopped: Option<&Stopped>,
 ) -> Result<Result<Examined, Refusal>, Why> {
     let (name, now) = (&seen.target.name, Range::of(&seen.objects.stateful_set));
-    let claims: Vec<&str> = seen.objects.claims.known().map_err(Clone::clone)?.iter().map(|claim| claim.name.as_str()).collect();
-    let mut unknown = seen.members.values().filter_map(|member| member.server.known().err());
+    let claims: Vec<&str> = seen
+        .objects
+        .claims
+        .known()
+        .map_err(Clone::clone)?
+        .iter()
+        .map(|claim| claim.name.as_str())
+        .collect();
+    let mut unknown = seen
+        .members
+        .values()
+        .filter_map(|member| member.server.known().err());
     if let Some(why) = unknown.find(|why| matches!(why, Why::Forbidden(_))) {
         return Err(why.clone());
     }
     let examined = || {
         // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
-        let known = [Some(now.replicas), stopped.map(|stopped| stopped.range.replicas), manager::declared_members(seen)];
-        let range = match (known.into_iter().flatten().find(|members| *members > 0), asked.members) {
-            (Some(known), Some(given)) if known != given => return Err(format!("it has {known} members: leave out --replicas")),
-            (known, given) => now.with(known.or(given).ok_or("it is scaled to 0: give its number of members with --replicas")?),
+        let known = [
+            Some(now.replicas),
+            stopped.map(|stopped| stopped.range.replicas),
+            manager::declared_members(seen),
+        ];
+        let range = match (
+            known.into_iter().flatten().find(|members| *members > 0),
+            asked.members,
+        ) {
+            (Some(known), Some(given)) if known != given => {
+                return Err(format!("it has {known} members: leave out --replicas"));
+            }
+            (known, given) => now.with(
+                known
+                    .or(given)
+                    .ok_or("it is scaled to 0: give its number of members with --replicas")?,
+            ),
         };
         is_asked_or_down(seen)?;
         let RestorePoint { backup, until, .. } = &asked.point;
-        until.map(|until| window(seen, backup, until)).transpose().map_err(|failure| failure.message)?;
-        let data =
-            range.ordinals().map(|ordinal| Ok((ordinal, volume(seen, ordinal, &claims)?))).collect::<Result<_, String>>()?;
-        let servers = || range.ordinals().filter_map(|ordinal| Some((ordinal, server(seen, ordinal)?)));
-        servers().try_for_each(|(ordinal, server)| fits(backup, &seen.pod_name(ordinal), server))?;
-        let (is_galera, primary) = if stopped.is_some() { (true, None) } else { kind(seen, range)? };
-        let writable = servers().filter(|(_, server)| !server.read_only).map(|(ordinal, _)| ordinal).collect();
-        let serving = choose(seen, &On::Primary, SqlEffect::Reads).ok().map(|choice| choice.ordinal);
+        until
+            .map(|until| window(seen, backup, until))
+            .transpose()
+            .map_err(|failure| failure.message)?;
+        let data = range
+            .ordinals()
+            .map(|ordinal| Ok((ordinal, volume(seen, ordinal, &claims)?)))
+            .collect::<Result<_, String>>()?;
+        let servers = || {
+            range
+                .ordinals()
+                .filter_map(|ordinal| Some((ordinal, server(seen, ordinal)?)))
+        };
+        servers()
+            .try_for_each(|(ordinal, server)| fits(backup, &seen.pod_name(ordinal), server))?;
+        let (is_galera, primary) = if stopped.is_some() {
+            (true, None)
+        } else {
+            kind(seen, range)?
+        };
+        let writable = servers()
+            .filter(|(_, server)| !server.read_only)
+            .map(|(ordinal, _)| ordinal)
+            .collect();
+        let serving = choose(seen, &On::Primary, SqlEffect::Reads)
+            .ok()
+            .map(|choice| choice.ordinal);
         let datadir = seen.folders(Ordinal(range.start)).swap_remove(0).path;
         Ok(Examined {
             range,
-            volumes: RestoreVolumes { set: name.clone(), mark: seen.taken.strftime("%Y%m%dt%H%M%S").to_string(), datadir, data },
-            roles: FormerRoles { is_galera, state_uuid: asked.state_uuid, primary, writable },
-            accounts: serving.or_else(|| servers().find(|(_, server)| server.galera.is_none()).map(|(ordinal, _)| ordinal)),
+            volumes: RestoreVolumes {
+                set: name.clone(),
+                mark: seen.taken.strftime("%Y%m%dt%H%M%S").to_string(),
+                datadir,
+                data,
+            },
+            roles: FormerRoles {
+                is_galera,
+                state_uuid: asked.state_uuid,
+                primary,
+                writable,
+            },
+            accounts: serving.or_else(|| {
+                servers()
+                    .find(|(_, server)| server.galera.is_none())
+                    .map(|(ordinal, _)| ordinal)
+            }),
         })
     };
     let summary = format!("the files of {name} cannot be replaced by those of this backup");
@@ -98,8 +159,15 @@ fn is_asked_or_down(seen: &Snapshot) -> Result<(), String> {
         Why::NoSql { obstacle, .. } => !matches!(obstacle, Obstacle::NoSocket | Obstacle::Starting),
         why => matches!(why, Why::TimedOut(_)),
     };
-    let unasked = seen.members.iter().find_map(|(ordinal, member)| Some((*ordinal, member.server.known().err().filter(runs)?)));
-    match unasked.filter(|_| seen.members.values().all(|member| member.server.known().is_err())) {
+    let unasked = seen
+        .members
+        .iter()
+        .find_map(|(ordinal, member)| Some((*ordinal, member.server.known().err().filter(runs)?)));
+    match unasked.filter(|_| {
+        seen.members
+            .values()
+            .all(|member| member.server.known().is_err())
+    }) {
         Some((ordinal, why)) => Err(format!(
             "{} may serve clients, but cannot be asked ({why}): correct that, or scale the StatefulSet to 0",
             seen.pod_name(ordinal)
@@ -110,7 +178,10 @@ fn is_asked_or_down(seen: &Snapshot) -> Result<(), String> {
 
 /// The refusal if a server has started on another directory than the replaced one, which was a guess if no server ran.
 pub(super) fn other_datadir(seen: &Snapshot, replaced: &str) -> Option<Refusal> {
-    let ordinal = seen.members.keys().find(|ordinal| server(seen, **ordinal).is_some())?;
+    let ordinal = seen
+        .members
+        .keys()
+        .find(|ordinal| server(seen, **ordinal).is_some())?;
     let used = seen.folders(*ordinal).swap_remove(0).path;
     (!is_same(&used, replaced)).then(|| {
         let summary = format!("the servers use {used}, but the backup was restored to {replaced}: give up, and restore it again");
@@ -125,28 +196,56 @@ fn volume(seen: &Snapshot, ordinal: Ordinal, claims: &[&str]) -> Result<String, 
         return Err(format!("{pod} has no PVC {claim} yet"));
     }
     let datadir = seen.folders(ordinal).swap_remove(0).path;
-    let mut folders = server(seen, ordinal).into_iter().flat_map(|server| &server.folders);
-    if let Some((contents, path)) = folders.find(|(_, path)| !is_same(path, &datadir) && !is_same(path, ".")) {
-        return Err(format!("{pod} keeps its {contents} in {path}, and not in its data directory"));
+    let mut folders = server(seen, ordinal)
+        .into_iter()
+        .flat_map(|server| &server.folders);
+    if let Some((contents, path)) =
+        folders.find(|(_, path)| !is_same(path, &datadir) && !is_same(path, "."))
+    {
+        return Err(format!(
+            "{pod} keeps its {contents} in {path}, and not in its data directory"
+        ));
     }
-    let home = seen.members.get(&ordinal).and_then(|member| member.pod.as_ref()?.node.as_ref());
+    let home = seen
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.pod.as_ref()?.node.as_ref());
     let mut nodes = seen.objects.nodes.known().into_iter().flatten();
     match nodes.find(|node| Some(&node.name) == home && node.ready != NodeReady::Yes) {
-        Some(node) => Err(format!("{pod} is on the node {}, which is NotReady", node.name)),
+        Some(node) => Err(format!(
+            "{pod} is on the node {}, which is NotReady",
+            node.name
+        )),
         None => Ok(claim),
     }
 }
 
 fn fits(backup: &Backup, pod: &str, server: &Server) -> Result<(), String> {
     if server.is_delayed() || server.channels.len() > 1 {
-        return Err(format!("{pod} is a delayed replica or has several sources: that would not be restored"));
+        return Err(format!(
+            "{pod} is a delayed replica or has several sources: that would not be restored"
+        ));
     }
-    let Some(origin) = &backup.origin else { return Ok(()) };
-    if let Some(made) = origin.server_version.parse::<Version>().ok().filter(|made| made.series() != server.version.series()) {
-        return Err(format!("the backup was made by MariaDB {made}, and {pod} runs {}", server.version));
+    let Some(origin) = &backup.origin else {
+        return Ok(());
+    };
+    if let Some(made) = origin
+        .server_version
+        .parse::<Version>()
+        .ok()
+        .filter(|made| made.series() != server.version.series())
+    {
+        return Err(format!(
+            "the backup was made by MariaDB {made}, and {pod} runs {}",
+            server.version
+        ));
     }
-    if backup.method != Method::Offline && server.folds_names != (backup.contents.lower_case_table_names != 0) {
-        return Err(format!("lower_case_table_names differs between the backup and {pod}"));
+    if backup.method != Method::Offline
+        && server.folds_names != (backup.contents.lower_case_table_names != 0)
+    {
+        return Err(format!(
+            "lower_case_table_names differs between the backup and {pod}"
+        ));
     }
     Ok(())
 }
@@ -158,18 +257,33 @@ fn kind(seen: &Snapshot, range: Range) -> Result<(bool, Option<Ordinal>), String
         Topology::Galera => {
             let groups = Groups::of(seen);
             let mut others = groups.primaries().flat_map(|group| &group.others);
-            match others.find(|other| matches!(other.who, OtherMemberKind::Stranger | OtherMemberKind::Arbitrator)) {
-                Some(other) => {
-                    Err(format!("the member {} is outside of the StatefulSet, and would keep the old cluster alive", other.name))
-                }
+            match others.find(|other| {
+                matches!(
+                    other.who,
+                    OtherMemberKind::Stranger | OtherMemberKind::Arbitrator
+                )
+            }) {
+                Some(other) => Err(format!(
+                    "the member {} is outside of the StatefulSet, and would keep the old cluster alive",
+                    other.name
+                )),
                 None => Ok((true, None)),
             }
         }
-        Topology::Replication { primary: Primary::Pod(primary) } => Ok((false, Some(primary))),
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Ok((false, Some(primary))),
         Topology::Single => Ok((false, only)),
-        Topology::Unknown { .. } | Topology::Replication { primary: Primary::Unclear } => {
-            let has_signs = seen.members.is_empty() && !seen.objects.stateful_set.layout.galera_signs.is_empty();
-            Ok((manager::declared_mode(seen).map_or(has_signs, |mode| mode == ClusterMode::Galera), only))
+        Topology::Unknown { .. }
+        | Topology::Replication {
+            primary: Primary::Unclear,
+        } => {
+            let has_signs = seen.members.is_empty()
+                && !seen.objects.stateful_set.layout.galera_signs.is_empty();
+            Ok((
+                manager::declared_mode(seen).map_or(has_signs, |mode| mode == ClusterMode::Galera),
+                only,
+            ))
         }
         Topology::Replication { .. } | Topology::Independent => {
             Err("its servers do not all replicate from one primary in the StatefulSet".to_owned())

@@ -60,13 +60,19 @@ impl RestoreVolumes {
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum FileAction {
     /// Restores the backup to the staging PVC, with a temporary server. It gets the current accounts of the server `accounts`.
-    Stage { point: Box<RestorePoint>, accounts: Option<Ordinal> },
+    Stage {
+        point: Box<RestorePoint>,
+        accounts: Option<Ordinal>,
+    },
     /// Creates the PVCs for the archives, and mounts each beside its data. Unless the kind of cluster is known, the files must show it.
     Reserve { is_kind_known: bool },
     /// Archives each data directory as `file`.
     Archive { file: String },
     /// Replaces each data directory that is archived as `file`. With Galera, the first member gets this state UUID, and the others none.
-    Replace { file: String, state_uuid: Option<Uuid> },
+    Replace {
+        file: String,
+        state_uuid: Option<Uuid>,
+    },
     /// Enables the scheduled events of the backup on one server.
     EnableEvents { ordinal: Ordinal },
     /// Deletes the staging PVC and, in an abort, those for archives.

@@ -75,13 +75,30 @@ pub struct Replacing {
 impl Replacing {
     /// # Errors
     /// A required fact is not known.
-    pub(super) fn begin(asked: &ReplaceRequest, seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<Self>, Why> {
-        let begin::Examined { range, volumes, roles, accounts } = match begin::examine(asked, seen, stopped)? {
+    pub(super) fn begin(
+        asked: &ReplaceRequest,
+        seen: &Snapshot,
+        stopped: Option<&Stopped>,
+    ) -> Result<Beginning<Self>, Why> {
+        let begin::Examined {
+            range,
+            volumes,
+            roles,
+            accounts,
+        } = match begin::examine(asked, seen, stopped)? {
             Ok(found) => found,
             Err(refusal) => return Ok(Beginning::Refuse(refusal)),
         };
         let (point, newest) = (asked.point.clone(), roles.primary);
-        let own = Self { point, volumes, roles, accounts, reached: Reached::Nothing, archives: 0, newest };
+        let own = Self {
+            point,
+            volumes,
+            roles,
+            accounts,
+            reached: Reached::Nothing,
+            archives: 0,
+            newest,
+        };
         Ok(Beginning::of(seen, own).with(|memo| match stopped {
             Some(stopped) => Memo {
                 range,
@@ -109,10 +126,21 @@ impl Replacing {
     #[must_use]
     pub fn commands(&self) -> Vec<NextCommand> {
         let words = |line: String| line.split(' ').map(str::to_owned).collect();
-        let back =
-            self.newest.map(|newest| format!("restore {} --method physical --from {}", self.volumes.set, self.old_data(newest)));
-        let delete = NextCommand::Kubectl(words(format!("delete pvc {}", self.archive_claims().join(" "))));
-        back.map(|line| NextCommand::Plugin(words(line))).into_iter().chain([delete]).collect()
+        let back = self.newest.map(|newest| {
+            format!(
+                "restore {} --method physical --from {}",
+                self.volumes.set,
+                self.old_data(newest)
+            )
+        });
+        let delete = NextCommand::Kubectl(words(format!(
+            "delete pvc {}",
+            self.archive_claims().join(" ")
+        )));
+        back.map(|line| NextCommand::Plugin(words(line)))
+            .into_iter()
+            .chain([delete])
+            .collect()
     }
 
     fn old_data(&self, ordinal: Ordinal) -> String {
@@ -120,11 +148,22 @@ impl Replacing {
     }
 
     fn archive_claims(&self) -> Vec<String> {
-        self.volumes.data.keys().map(|ordinal| self.volumes.archive(*ordinal)).collect()
+        self.volumes
+            .data
+            .keys()
+            .map(|ordinal| self.volumes.archive(*ordinal))
+            .collect()
     }
 
     fn step(&self, id: &str, say: impl Into<String>, action: FileAction) -> Step {
-        Step::new(id, say, Action::Files { volumes: Box::new(self.volumes.clone()), action })
+        Step::new(
+            id,
+            say,
+            Action::Files {
+                volumes: Box::new(self.volumes.clone()),
+                action,
+            },
+        )
     }
 
     /// Every step up to the stop. An abort reverts them.
@@ -132,24 +171,44 @@ impl Replacing {
         let mut steps = Vec::new();
         if self.reached < Reached::Staged {
             if self.roles.is_galera && memo.range.replicas > 1 && !manager::bootstraps(seen) {
-                steps.extend(trial::step(seen, memo, Ordinal(memo.range.start), std::iter::empty()));
+                steps.extend(trial::step(
+                    seen,
+                    memo,
+                    Ordinal(memo.range.start),
+                    std::iter::empty(),
+                ));
             }
-            let RestorePoint { place, backup, until } = &self.point;
-            let logs =
-                until.map_or_else(String::new, |until| format!(", apply the binary logs from {} to {until}", backup.as_of()));
-            let say =
-                format!("restore {place} to the new PVC {}{logs}, and check that a server starts on it", self.volumes.staging());
+            let RestorePoint {
+                place,
+                backup,
+                until,
+            } = &self.point;
+            let logs = until.map_or_else(String::new, |until| {
+                format!(", apply the binary logs from {} to {until}", backup.as_of())
+            });
+            let say = format!(
+                "restore {place} to the new PVC {}{logs}, and check that a server starts on it",
+                self.volumes.staging()
+            );
             steps.push(self.step(
                 "stage the backup",
                 say,
-                FileAction::Stage { point: Box::new(self.point.clone()), accounts: self.accounts },
+                FileAction::Stage {
+                    point: Box::new(self.point.clone()),
+                    accounts: self.accounts,
+                },
             ));
         }
         if self.reached < Reached::Reserved {
             steps.push(self.step(
                 "create PVCs",
-                format!("create a PVC for the old data of each server: {}", self.archive_claims().join(", ")),
-                FileAction::Reserve { is_kind_known: self.roles.is_galera || self.roles.primary.is_some() },
+                format!(
+                    "create a PVC for the old data of each server: {}",
+                    self.archive_claims().join(", ")
+                ),
+                FileAction::Reserve {
+                    is_kind_known: self.roles.is_galera || self.roles.primary.is_some(),
+                },
             ));
         }
         if seen.objects.stateful_set.deletes_claims_when_scaled {
@@ -162,25 +221,51 @@ impl Replacing {
     fn replacing(&self, seen: &Snapshot, memo: &Memo) -> Vec<Step> {
         // After a change of the StatefulSet, servers may have run, and clients may have written.
         let is_current = memo.recovery.generation == Some(seen.objects.stateful_set.generation);
-        let reached = if is_current { self.reached } else { Reached::Reserved };
+        let reached = if is_current {
+            self.reached
+        } else {
+            Reached::Reserved
+        };
         let file = archive_name(self.archives + u32::from(reached < Reached::Archived));
-        let read = Action::Read { ordinals: memo.range.ordinals().collect() };
-        let replace =
-            FileAction::Replace { file: file.clone(), state_uuid: self.roles.is_galera.then_some(self.roles.state_uuid) };
+        let read = Action::Read {
+            ordinals: memo.range.ordinals().collect(),
+        };
+        let replace = FileAction::Replace {
+            file: file.clone(),
+            state_uuid: self.roles.is_galera.then_some(self.roles.state_uuid),
+        };
         let say = format!(
             "replace all databases on every server by those of {} as of {}",
             self.point.backup.cluster(),
             self.point.as_of()
         );
         let steps = [
-            (Reached::Read, Step::new("read the state files", "read the state files of every server with helper pods", read)),
+            (
+                Reached::Read,
+                Step::new(
+                    "read the state files",
+                    "read the state files of every server with helper pods",
+                    read,
+                ),
+            ),
             (
                 Reached::Archived,
-                self.step("archive the data", "archive each data directory on its new PVC", FileAction::Archive { file }),
+                self.step(
+                    "archive the data",
+                    "archive each data directory on its new PVC",
+                    FileAction::Archive { file },
+                ),
             ),
-            (Reached::Replaced, self.step("replace the data", say, replace).without_return()),
+            (
+                Reached::Replaced,
+                self.step("replace the data", say, replace).without_return(),
+            ),
         ];
-        steps.into_iter().filter(|(after, _)| reached < *after).map(|(_, step)| step).collect()
+        steps
+            .into_iter()
+            .filter(|(after, _)| reached < *after)
+            .map(|(_, step)| step)
+            .collect()
     }
 
     /// Every step from the range `now` to the running cluster.
@@ -189,21 +274,39 @@ impl Replacing {
             || self.accounts.is_some()
             || self.reached >= Reached::Read
             || manager::declared_mode(seen).is_some();
-        if is_kind_known { self.roles.forecast(seen, memo, now) } else { self.roles.forecast_for_any_kind(seen, memo, now) }
+        if is_kind_known {
+            self.roles.forecast(seen, memo, now)
+        } else {
+            self.roles.forecast_for_any_kind(seen, memo, now)
+        }
     }
 
     /// The steps after the start.
     fn finishing(&self, seen: &Snapshot, memo: &Memo) -> Vec<Step> {
-        let ordinal = self.roles.primary(seen).unwrap_or(Ordinal(memo.range.start));
+        let ordinal = self
+            .roles
+            .primary(seen)
+            .unwrap_or(Ordinal(memo.range.start));
         let events = self.step(
             "enable events",
             "enable the scheduled events of the backup on one server",
             FileAction::EnableEvents { ordinal },
         );
         let say = format!("delete the PVC {}", self.volumes.staging());
-        let release = self.step("delete the staging PVC", say, FileAction::Release { archives: false });
-        let steps = [(Reached::EventsEnabled, events), (Reached::Released, release)];
-        steps.into_iter().filter(|(after, _)| self.reached < *after).map(|(_, step)| step).collect()
+        let release = self.step(
+            "delete the staging PVC",
+            say,
+            FileAction::Release { archives: false },
+        );
+        let steps = [
+            (Reached::EventsEnabled, events),
+            (Reached::Released, release),
+        ];
+        steps
+            .into_iter()
+            .filter(|(after, _)| self.reached < *after)
+            .map(|(_, step)| step)
+            .collect()
     }
 
     fn notes(&self) -> Vec<String> {
@@ -211,7 +314,9 @@ impl Replacing {
             Some(_) => {
                 "Existing accounts keep their passwords. Accounts and privileges that were removed since the backup return."
             }
-            None => "No server responds, so accounts will be as in the backup: the Secrets must have the passwords of that time.",
+            None => {
+                "No server responds, so accounts will be as in the backup: the Secrets must have the passwords of that time."
+            }
         };
         let logs = "The binary logs begin anew: replicas outside of this StatefulSet must be created again, and --to-time requires a new backup.";
         [accounts, logs].map(str::to_owned).to_vec()
@@ -223,8 +328,13 @@ impl Replacing {
             return;
         }
         if self.accounts.is_none() {
-            self.roles.is_galera |= files.values().any(|disk| disk.grastate != StateFile::Absent);
-            if let Some(disk) = files.values().max_by_key(|disk| (disk.initialised, disk.datadir.len())) {
+            self.roles.is_galera |= files
+                .values()
+                .any(|disk| disk.grastate != StateFile::Absent);
+            if let Some(disk) = files
+                .values()
+                .max_by_key(|disk| (disk.initialised, disk.datadir.len()))
+            {
                 self.volumes.datadir.clone_from(&disk.datadir);
             }
         }
@@ -237,27 +347,46 @@ impl Replacing {
 /// The Galera member with the highest seqno, if all have shut down with one state UUID.
 fn most_advanced(files: &BTreeMap<Ordinal, Disk>) -> Option<Ordinal> {
     let position = |(ordinal, disk): (&Ordinal, &Disk)| {
-        let state = disk.grastate.parsed().filter(|_| disk.gvwstate == StateFile::Absent)?;
+        let state = disk
+            .grastate
+            .parsed()
+            .filter(|_| disk.gvwstate == StateFile::Absent)?;
         Some((state.uuid, state.seqno?, Reverse(*ordinal)))
     };
-    let positions: BTreeSet<(Uuid, u64, Reverse<Ordinal>)> = files.iter().map(position).collect::<Option<_>>()?;
+    let positions: BTreeSet<(Uuid, u64, Reverse<Ordinal>)> =
+        files.iter().map(position).collect::<Option<_>>()?;
     let (first, last) = (positions.first()?, positions.last()?);
     (first.0 == last.0).then_some(last.2.0)
 }
 
 fn archive_name(number: u32) -> String {
-    if number == 1 { "data".to_owned() } else { format!("data-{number}") }
+    if number == 1 {
+        "data".to_owned()
+    } else {
+        format!("data-{number}")
+    }
 }
 
 /// Under OrderedReady, the controller stops at the first pod that is not Ready (safety B1).
 fn stopping(seen: &Snapshot, now: Range, no_return: bool) -> Vec<Step> {
     let say = "stop all servers: no client can read or write until they have started again";
-    let stop = (now.replicas > 0).then(|| Step { no_return, ..Step::range("stop every pod", say, now, now.with(0)) });
-    let ordinals: Vec<Ordinal> =
-        seen.members.iter().filter(|(_, member)| is_to_delete(seen, member)).map(|(ordinal, _)| *ordinal).collect();
+    let stop = (now.replicas > 0).then(|| Step {
+        no_return,
+        ..Step::range("stop every pod", say, now, now.with(0))
+    });
+    let ordinals: Vec<Ordinal> = seen
+        .members
+        .iter()
+        .filter(|(_, member)| is_to_delete(seen, member))
+        .map(|(ordinal, _)| *ordinal)
+        .collect();
     let delete = (!ordinals.is_empty()).then(|| Step {
         unasked: true,
-        ..Step::new("delete the pods", "delete the remaining pods", Action::DeletePods { ordinals })
+        ..Step::new(
+            "delete the pods",
+            "delete the remaining pods",
+            Action::DeletePods { ordinals },
+        )
     });
     stop.into_iter().chain(delete).collect()
 }
@@ -271,33 +400,67 @@ impl Procedure for Replacing {
             if let Some(refusal) = begin::other_datadir(seen, &self.volumes.datadir) {
                 return Ok(Decision::Refuse(refusal));
             }
-            return Ok(self.roles.decide(seen, memo)?.then(self.finishing(seen, memo)));
+            return Ok(self
+                .roles
+                .decide(seen, memo)?
+                .then(self.finishing(seen, memo)));
         }
-        if let Some(refusal) = claim_going(seen)?.or_else(|| trial::refusal(seen, memo, Goal::Stop)) {
+        if let Some(refusal) = claim_going(seen)?.or_else(|| trial::refusal(seen, memo, Goal::Stop))
+        {
             return Ok(Decision::Refuse(refusal));
         }
         let now = Range::of(&seen.objects.stateful_set);
-        if let Some(refusal) = self.roles.moved(seen).filter(|_| now.replicas > 0 && self.archives == 0) {
+        if let Some(refusal) = self
+            .roles
+            .moved(seen)
+            .filter(|_| now.replicas > 0 && self.archives == 0)
+        {
             return Ok(Decision::Refuse(refusal));
         }
         // A Galera cluster that served does not start again without an election.
-        let before = [self.preparing(seen, memo), stopping(seen, now, self.roles.is_galera && self.accounts.is_some())].concat();
-        if let Some(pod) = seen.members.values().find_map(|member| member.pod.as_ref()).filter(|_| before.is_empty()) {
+        let before = [
+            self.preparing(seen, memo),
+            stopping(seen, now, self.roles.is_galera && self.accounts.is_some()),
+        ]
+        .concat();
+        if let Some(pod) = seen
+            .members
+            .values()
+            .find_map(|member| member.pod.as_ref())
+            .filter(|_| before.is_empty())
+        {
             return Ok(wait(format!("{} is stopping", pod.name), LEAVE));
         }
-        let steps =
-            [before, self.replacing(seen, memo), self.starting(seen, memo, now.with(0)), self.finishing(seen, memo)].concat();
-        Ok(Decision::Go(Plan { steps, notes: self.notes(), ..Plan::default() }))
+        let steps = [
+            before,
+            self.replacing(seen, memo),
+            self.starting(seen, memo, now.with(0)),
+            self.finishing(seen, memo),
+        ]
+        .concat();
+        Ok(Decision::Go(Plan {
+            steps,
+            notes: self.notes(),
+            ..Plan::default()
+        }))
     }
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        let message = format!("{} is running with the data of {}.", seen.target.name, self.point.as_of());
-        Completion { message, next: self.commands() }
+        let message = format!(
+            "{} is running with the data of {}.",
+            seen.target.name,
+            self.point.as_of()
+        );
+        Completion {
+            message,
+            next: self.commands(),
+        }
     }
 
     /// No data directory was changed yet, so the archives are not required.
     fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {
-        let restarts = begun.iter().any(|step| step.act.range().is_some()) && Range::of(&seen.objects.stateful_set) == memo.range;
+        let restarts = begun.iter().any(|step| step.act.range().is_some())
+            && Range::of(&seen.objects.stateful_set) == memo.range;
         if let Some(decision) = self.roles.as_before(seen).filter(|_| restarts) {
             return decision;
         }
@@ -306,7 +469,8 @@ impl Procedure for Replacing {
             "delete the PVCs that this restore has created",
             FileAction::Release { archives: true },
         );
-        reverted(seen, memo, begun, false).then((self.reached < Reached::Released).then_some(release))
+        reverted(seen, memo, begun, false)
+            .then((self.reached < Reached::Released).then_some(release))
     }
 
     /// Where the old data is.
@@ -318,10 +482,18 @@ impl Procedure for Replacing {
                 self.archive_claims().join(", ")
             )];
         }
-        let places: Vec<String> = self.volumes.data.keys().map(|ordinal| self.old_data(*ordinal)).collect();
+        let places: Vec<String> = self
+            .volumes
+            .data
+            .keys()
+            .map(|ordinal| self.old_data(*ordinal))
+            .collect();
         let old = match self.newest {
             Some(newest) => {
-                format!("The old data is in {}. You can restore it, or delete the PVCs of all archives.", self.old_data(newest))
+                format!(
+                    "The old data is in {}. You can restore it, or delete the PVCs of all archives.",
+                    self.old_data(newest)
+                )
             }
             None => format!(
                 "The old data is in {} until you delete these PVCs. It is not known which is the newest.",
@@ -345,7 +517,9 @@ impl Procedure for Replacing {
 
     fn learns(&mut self, act: &Action, learned: &Learned, _aborting: bool) {
         match act {
-            Action::Read { .. } if self.reached < Reached::Starting => self.learns_files(&learned.files),
+            Action::Read { .. } if self.reached < Reached::Starting => {
+                self.learns_files(&learned.files)
+            }
             Action::Files { action, .. } => {
                 self.archives += u32::from(matches!(action, FileAction::Archive { .. }));
                 self.reached = match action {

@@ -7,7 +7,9 @@ use uuid::Uuid;
 
 use crate::decide::operation::action::{Action, Range};
 use crate::decide::operation::alone::is_alone;
-use crate::decide::operation::bootstrapping::{afterwards, begin_again, bootstrapping, onward, second_cluster};
+use crate::decide::operation::bootstrapping::{
+    afterwards, begin_again, bootstrapping, onward, second_cluster,
+};
 use crate::decide::operation::formation::{Formation, lead_to, make_writable, server};
 use crate::decide::operation::gates::{JOIN, wait};
 use crate::decide::operation::memo::{Memo, Recovery};
@@ -45,24 +47,39 @@ impl FormerRoles {
 
     pub(super) fn primary(&self, seen: &Snapshot) -> Option<Ordinal> {
         match Topology::of(seen) {
-            Topology::Replication { primary: Primary::Pod(primary) } => self.primary.or(Some(primary)),
+            Topology::Replication {
+                primary: Primary::Pod(primary),
+            } => self.primary.or(Some(primary)),
             _ => self.primary,
         }
     }
 
     /// Every step from the range `now` to the running cluster.
     pub(super) fn forecast(&self, seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
-        let steps = if self.is_galera { self.bootstrap(seen, memo, now) } else { vec![start_all(memo, now)] };
+        let steps = if self.is_galera {
+            self.bootstrap(seen, memo, now)
+        } else {
+            vec![start_all(memo, now)]
+        };
         [steps, restoring_fields(seen, memo)].concat()
     }
 
     /// The same before the state files show whether this is a Galera cluster. The user confirms the steps of both kinds, so that the
     /// restore does not stop halfway for another confirmation.
-    pub(super) fn forecast_for_any_kind(&self, seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
+    pub(super) fn forecast_for_any_kind(
+        &self,
+        seen: &Snapshot,
+        memo: &Memo,
+        now: Range,
+    ) -> Vec<Step> {
         let mut steps = self.bootstrap(seen, memo, now);
         for step in &mut steps {
             step.say = if Self::starts(step) {
-                format!("{}; or, if the state files are those of Galera, {}", start_all(memo, now).say, step.say)
+                format!(
+                    "{}; or, if the state files are those of Galera, {}",
+                    start_all(memo, now).say,
+                    step.say
+                )
             } else {
                 format!("only with Galera: {}", step.say)
             };
@@ -71,13 +88,27 @@ impl FormerRoles {
     }
 
     fn bootstrap(&self, seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
-        let bootstrap_node = BootstrapNode { ordinal: Ordinal(memo.range.start), state_uuid: self.state_uuid };
+        let bootstrap_node = BootstrapNode {
+            ordinal: Ordinal(memo.range.start),
+            state_uuid: self.state_uuid,
+        };
         let say = format!(
             "use {} as the bootstrap node, with a new state UUID: other members take an SST",
             seen.pod_name(bootstrap_node.ordinal)
         );
-        let elect = memo.bootstrap_node.is_none().then(|| Step::new(START, say, Action::Elect { bootstrap_node }));
-        elect.into_iter().chain(bootstrapping(seen, &without_files(memo), bootstrap_node, now)).collect()
+        let elect = memo
+            .bootstrap_node
+            .is_none()
+            .then(|| Step::new(START, say, Action::Elect { bootstrap_node }));
+        elect
+            .into_iter()
+            .chain(bootstrapping(
+                seen,
+                &without_files(memo),
+                bootstrap_node,
+                now,
+            ))
+            .collect()
     }
 
     /// What to do from the first of these steps on.
@@ -85,7 +116,11 @@ impl FormerRoles {
         let now = Range::of(&seen.objects.stateful_set);
         let from_the_start = || Decision::Done.then(self.forecast(seen, memo, now));
         if !self.is_galera {
-            return Ok(if now == memo.range { self.replicating(seen).then(afterwards(seen, memo)) } else { from_the_start() });
+            return Ok(if now == memo.range {
+                self.replicating(seen).then(afterwards(seen, memo))
+            } else {
+                from_the_start()
+            });
         }
         // The bootstrap pod has ended early, and clients may have written: from then on this is a recovery (safety A8).
         if memo.recovery.elects() {
@@ -94,38 +129,67 @@ impl FormerRoles {
         if let Some(stray) = &memo.stray {
             return Ok(Decision::Refuse(second_cluster(seen, stray)));
         }
-        Ok(match memo.bootstrap_node.and_then(|bootstrap_node| onward(seen, &without_files(memo), bootstrap_node, now)) {
-            Some(decision) => decision,
-            None if memo.bootstrapped => Decision::Done.then(begin_again(memo, None)),
-            None => from_the_start(),
-        })
+        Ok(
+            match memo
+                .bootstrap_node
+                .and_then(|bootstrap_node| onward(seen, &without_files(memo), bootstrap_node, now))
+            {
+                Some(decision) => decision,
+                None if memo.bootstrapped => Decision::Done.then(begin_again(memo, None)),
+                None => from_the_start(),
+            },
+        )
     }
 
     /// The refusal if another server has become the primary while the backup was staged.
     pub(super) fn moved(&self, seen: &Snapshot) -> Option<Refusal> {
-        let Topology::Replication { primary: Primary::Pod(now) } = Topology::of(seen) else { return None };
-        let summary = format!("{} has become the primary during this restore: abort it, and run it again", seen.pod_name(now));
-        (self.primary? != now)
-            .then(|| Refusal::new(&CHANGED_OUTSIDE, summary).plugin(&format!("operation abort {}", seen.target.name)))
+        let Topology::Replication {
+            primary: Primary::Pod(now),
+        } = Topology::of(seen)
+        else {
+            return None;
+        };
+        let summary = format!(
+            "{} has become the primary during this restore: abort it, and run it again",
+            seen.pod_name(now)
+        );
+        (self.primary? != now).then(|| {
+            Refusal::new(&CHANGED_OUTSIDE, summary)
+                .plugin(&format!("operation abort {}", seen.target.name))
+        })
     }
 
     /// In an abort, while the servers start on their old data. `None`: clients can write as before.
     pub(super) fn as_before(&self, seen: &Snapshot) -> Option<Decision> {
-        let primary = self.primary.filter(|primary| self.writable.contains(primary))?;
+        let primary = self
+            .primary
+            .filter(|primary| self.writable.contains(primary))?;
         let waits = server(seen, primary).is_none_or(|server| server.read_only)
-            || seen.expected().any(|(_, member)| member.server.known().is_err());
+            || seen
+                .expected()
+                .any(|(_, member)| member.server.known().is_err());
         self.correction(seen, primary)
             .map(|step| Decision::Done.then([step]))
             .or_else(|| waits.then(|| wait("the servers are starting", JOIN)))
     }
 
     fn replicating(&self, seen: &Snapshot) -> Decision {
-        let Some(primary) = self.primary(seen) else { return wait("no replica shows yet which server is the primary", JOIN) };
+        let Some(primary) = self.primary(seen) else {
+            return wait("no replica shows yet which server is the primary", JOIN);
+        };
         if let Some(step) = self.correction(seen, primary) {
-            return Decision::Done.then([Step { unasked: true, ..step }]);
+            return Decision::Done.then([Step {
+                unasked: true,
+                ..step
+            }]);
         }
         // Clients write again, so replicas may lag.
-        match (Formation::Replication { primary, writable: true }).within(seen, &BTreeSet::new(), u64::MAX) {
+        match (Formation::Replication {
+            primary,
+            writable: true,
+        })
+        .within(seen, &BTreeSet::new(), u64::MAX)
+        {
             Ok(()) => Decision::Done,
             Err(why) => wait(why, JOIN),
         }
@@ -134,21 +198,44 @@ impl FormerRoles {
     /// What the configuration of a server does not restore at its start.
     fn correction(&self, seen: &Snapshot, primary: Ordinal) -> Option<Step> {
         let source = server(seen, primary).filter(|server| server.channels.is_empty())?;
-        let replicas = || seen.objects.stateful_set.wanted().filter(|ordinal| *ordinal != primary);
-        for (ordinal, replica) in replicas().filter_map(|ordinal| Some((ordinal, server(seen, ordinal)?))) {
-            let (pod, stays_writable) =
-                (seen.pod_name(ordinal), self.writable.contains(&ordinal) && starts_writable(seen, ordinal));
+        let replicas = || {
+            seen.objects
+                .stateful_set
+                .wanted()
+                .filter(|ordinal| *ordinal != primary)
+        };
+        for (ordinal, replica) in
+            replicas().filter_map(|ordinal| Some((ordinal, server(seen, ordinal)?)))
+        {
+            let (pod, stays_writable) = (
+                seen.pod_name(ordinal),
+                self.writable.contains(&ordinal) && starts_writable(seen, ordinal),
+            );
             if !replica.read_only && !stays_writable {
                 let say = format!("make {pod} read-only");
-                return Some(Step::new(say.clone(), say, Action::MakeReadOnly { ordinal }));
+                return Some(Step::new(
+                    say.clone(),
+                    say,
+                    Action::MakeReadOnly { ordinal },
+                ));
             }
-            let is_idle = |channel: &Channel| channel.is_stopped() && channel.io_error.is_none() && channel.sql_error.is_none();
+            let is_idle = |channel: &Channel| {
+                channel.is_stopped() && channel.io_error.is_none() && channel.sql_error.is_none()
+            };
             if replica.channels.iter().all(is_idle) && lead_to(seen, primary).is_ok() {
                 let say = format!("start replication on {pod}");
-                return Some(Step::new(say.clone(), say, Action::Follow { ordinals: vec![ordinal], source: primary }));
+                return Some(Step::new(
+                    say.clone(),
+                    say,
+                    Action::Follow {
+                        ordinals: vec![ordinal],
+                        source: primary,
+                    },
+                ));
             }
         }
-        let all_follow = replicas().all(|ordinal| server(seen, ordinal).is_some() && lead_to(seen, primary).is_ok());
+        let all_follow = replicas()
+            .all(|ordinal| server(seen, ordinal).is_some() && lead_to(seen, primary).is_ok());
         (source.read_only && all_follow).then(|| make_writable(seen, primary))
     }
 }
@@ -156,15 +243,29 @@ impl FormerRoles {
 /// The start of servers without Galera.
 fn start_all(memo: &Memo, now: Range) -> Step {
     let say = "start all servers, and make the primary writable when all replicas follow it";
-    Step { undo: None, ..Step::range(START, say, now, memo.range) }
+    Step {
+        undo: None,
+        ..Step::range(START, say, now, memo.range)
+    }
 }
 
 /// The last steps, as they will be when `whenScaled` is Retain.
 fn restoring_fields(seen: &Snapshot, memo: &Memo) -> Vec<Step> {
-    if seen.objects.stateful_set.deletes_claims_when_scaled { vec![Step::restore_when_scaled()] } else { afterwards(seen, memo) }
+    if seen.objects.stateful_set.deletes_claims_when_scaled {
+        vec![Step::restore_when_scaled()]
+    } else {
+        afterwards(seen, memo)
+    }
 }
 
 /// The state files that were read are replaced. A single member still requires their directory.
 fn without_files(memo: &Memo) -> Memo {
-    if is_alone(memo) { memo.clone() } else { Memo { recovery: Recovery::default(), ..memo.clone() } }
+    if is_alone(memo) {
+        memo.clone()
+    } else {
+        Memo {
+            recovery: Recovery::default(),
+            ..memo.clone()
+        }
+    }
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{Leave, Load, StopScope};
 use crate::decide::operation::action::{Action, Range};
-use crate::decide::operation::gates::{AGREE, JOIN, LEAVE, against, leaving, unobserved_change, wait};
+use crate::decide::operation::gates::{
+    AGREE, JOIN, LEAVE, against, leaving, unobserved_change, wait,
+};
 use crate::decide::operation::memo::Memo;
 use crate::decide::operation::plan::{Begun, Decision, Plan, Step};
 use crate::decide::operation::undo::{retained, reverting_ranges, told};
@@ -30,16 +32,34 @@ pub fn back(seen: &Snapshot, memo: &Memo, scale: &Scale, begun: &[Begun]) -> Dec
     let back = back.unwrap_or_default();
     // The volumes of members that are removed again stay, whatever `whenScaled` is by now (safety B2).
     let leaves = back.iter().any(|(from, to)| to.replicas < from.replicas);
-    let mut steps: Vec<Step> = (leaves && set.deletes_claims_when_scaled).then(keep).into_iter().collect();
-    steps.extend(back.into_iter().map(|(from, to)| step(seen, scale, from, to)));
+    let mut steps: Vec<Step> = (leaves && set.deletes_claims_when_scaled)
+        .then(keep)
+        .into_iter()
+        .collect();
+    steps.extend(
+        back.into_iter()
+            .map(|(from, to)| step(seen, scale, from, to)),
+    );
     steps.extend(seeding::unused(seen, scale));
     steps.extend(retained(seen, begun));
-    if steps.is_empty() { Decision::Done } else { Decision::Go(Plan { steps, ..Plan::default() }) }
+    if steps.is_empty() {
+        Decision::Done
+    } else {
+        Decision::Go(Plan {
+            steps,
+            ..Plan::default()
+        })
+    }
 }
 
 /// What the next step of the abort waits for. `back`: the changes of the range that revert it. `None`: another client has changed the
 /// range.
-fn waits(seen: &Snapshot, scale: &Scale, begun: &[Begun], back: Option<&[(Range, Range)]>) -> Option<Decision> {
+fn waits(
+    seen: &Snapshot,
+    scale: &Scale,
+    begun: &[Begun],
+    back: Option<&[(Range, Range)]>,
+) -> Option<Decision> {
     let now = Range::of(&seen.objects.stateful_set);
     // The retention policy is restored only when all these pods are gone: it would delete their volumes (safety B2).
     if let Some(pod) = leaving(seen, now) {
@@ -48,12 +68,26 @@ fn waits(seen: &Snapshot, scale: &Scale, begun: &[Begun], back: Option<&[(Range,
     if begun.iter().all(|step| step.act.range().is_none()) {
         return None;
     }
-    let leaves = back?.first().is_some_and(|(from, to)| to.replicas < from.replicas);
+    let leaves = back?
+        .first()
+        .is_some_and(|(from, to)| to.replicas < from.replicas);
     match whole(seen, scale, now) {
         Ok(()) if leaves => {
             let ordinals: BTreeSet<_> = now.ordinals().next_back().into_iter().collect();
-            let leave = if now.replicas == 2 { Leave::Cleanly } else { Leave::EitherWay };
-            match against(seen, &StopScope { ordinals, nodes: false, load: Load::Any, leave }) {
+            let leave = if now.replicas == 2 {
+                Leave::Cleanly
+            } else {
+                Leave::EitherWay
+            };
+            match against(
+                seen,
+                &StopScope {
+                    ordinals,
+                    nodes: false,
+                    load: Load::Any,
+                    leave,
+                },
+            ) {
                 Ok(reasons) if reasons.is_empty() => None,
                 Ok(reasons) => Some(wait(reasons.join("; "), AGREE)),
                 Err(why) => Some(wait(why.to_string(), AGREE)),
@@ -68,18 +102,38 @@ fn waits(seen: &Snapshot, scale: &Scale, begun: &[Begun], back: Option<&[(Range,
 
 fn step(seen: &Snapshot, scale: &Scale, from: Range, to: Range) -> Step {
     let say = if to.replicas > from.replicas {
-        let until = if scale.history.is_none() { "responds" } else { "is Synced" };
-        format!("start {} again, and wait until it {until}", seen.pod_name(Ordinal(to.start + to.replicas - 1)))
+        let until = if scale.history.is_none() {
+            "responds"
+        } else {
+            "is Synced"
+        };
+        format!(
+            "start {} again, and wait until it {until}",
+            seen.pod_name(Ordinal(to.start + to.replicas - 1))
+        )
     } else {
-        format!("stop {} again, and wait until the others agree that it has left", seen.pod_name(Ordinal(to.end())))
+        format!(
+            "stop {} again, and wait until the others agree that it has left",
+            seen.pod_name(Ordinal(to.end()))
+        )
     };
-    Step::new(format!("back to {}", told(to)), say, Action::Range { from, to })
+    Step::new(
+        format!("back to {}", told(to)),
+        say,
+        Action::Range { from, to },
+    )
 }
 
 /// The range without a new pod that could not be scheduled. After a timeout it is set (safety B7): otherwise that pod might be scheduled
 /// hours later, and join while no command checks it.
 pub fn without_unscheduled(seen: &Snapshot, memo: &Memo) -> Option<Range> {
     let now = Range::of(&seen.objects.stateful_set);
-    let pod = seen.members.get(&outwards::newest(memo, now)?)?.pod.as_ref()?;
-    pod.unscheduled.is_some().then(|| now.with(now.replicas - 1))
+    let pod = seen
+        .members
+        .get(&outwards::newest(memo, now)?)?
+        .pod
+        .as_ref()?;
+    pod.unscheduled
+        .is_some()
+        .then(|| now.with(now.replicas - 1))
 }

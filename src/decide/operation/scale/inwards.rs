@@ -23,7 +23,9 @@ use super::whole::whole;
 /// The members to remove, in this order.
 fn leaving(scale: &Scale, now: Range) -> impl Iterator<Item = Ordinal> + use<> {
     let first_gone = now.with(scale.replicas).end();
-    now.ordinals().rev().take_while(move |ordinal| ordinal.0 >= first_gone)
+    now.ordinals()
+        .rev()
+        .take_while(move |ordinal| ordinal.0 >= first_gone)
 }
 
 /// The refusal if one of them must stay, or if the first one cannot be removed now.
@@ -38,29 +40,55 @@ pub fn begin(seen: &Snapshot, scale: &Scale, now: Range) -> Result<Option<Refusa
 }
 
 fn not_spared(seen: &Snapshot, scale: &Scale, now: Range, reasons: Vec<String>) -> Refusal {
-    let victims = leaving(scale, now).take(if scale.history.is_some() { 1 } else { usize::MAX });
+    let victims = leaving(scale, now).take(if scale.history.is_some() {
+        1
+    } else {
+        usize::MAX
+    });
     let victims: Vec<Ordinal> = victims.collect();
-    let summary = format!("{} cannot be removed from {} at this moment", names(seen, victims.iter().copied()), seen.target.name);
+    let summary = format!(
+        "{} cannot be removed from {} at this moment",
+        names(seen, victims.iter().copied()),
+        seen.target.name
+    );
     let refusal = match scale.history {
         Some(_) => Refusal::new(&rules::SCALE_NOT_NOW, summary).may_pass(),
         None => Refusal::new(&rules::SERVER_NEEDED, summary),
     };
     let refusal = refusal.because(reasons);
-    victims.first().map_or(refusal.clone(), |first| refusal.plugin(&format!("can-stop {}", seen.pod_name(*first))))
+    victims.first().map_or(refusal.clone(), |first| {
+        refusal.plugin(&format!("can-stop {}", seen.pod_name(*first)))
+    })
 }
 
 /// Galera members are checked one after the other, replicas all together: the remaining servers must be sufficient.
 fn stop(scale: &Scale, now: Range, load: Load) -> StopScope {
     let one = scale.history.is_some();
-    let ordinals: BTreeSet<Ordinal> = leaving(scale, now).take(if one { 1 } else { usize::MAX }).collect();
+    let ordinals: BTreeSet<Ordinal> = leaving(scale, now)
+        .take(if one { 1 } else { usize::MAX })
+        .collect();
     // One of two members is no majority: it stays Primary only after a graceful shutdown of the other one.
-    let leave = if one && now.replicas == 2 { Leave::Cleanly } else { Leave::EitherWay };
-    StopScope { ordinals, nodes: false, load, leave }
+    let leave = if one && now.replicas == 2 {
+        Leave::Cleanly
+    } else {
+        Leave::EitherWay
+    };
+    StopScope {
+        ordinals,
+        nodes: false,
+        load,
+        leave,
+    }
 }
 
 /// The refusal if the primary would be removed.
 fn needed(seen: &Snapshot, scale: &Scale, now: Range) -> Option<Refusal> {
-    let Topology::Replication { primary: Primary::Pod(primary) } = Topology::of(seen) else { return None };
+    let Topology::Replication {
+        primary: Primary::Pod(primary),
+    } = Topology::of(seen)
+    else {
+        return None;
+    };
     leaving(scale, now).find(|ordinal| *ordinal == primary).map(|primary| {
         let (name, pod, stays) = (&seen.target.name, seen.pod_name(primary), seen.pod_name(Ordinal(now.start)));
         let summary = format!("{pod} is the primary of {name}, and would be removed: first make a server the primary that stays");
@@ -81,8 +109,15 @@ pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<D
     if !reasons.is_empty() {
         return Ok(wait(reasons.join("; "), AGREE));
     }
-    let steps = (scale.replicas..now.replicas).rev().map(|left| step(seen, scale, now, left)).collect();
-    Ok(Decision::Go(Plan { steps: around(seen, memo, steps), notes: notes(seen, memo, scale, now), ..Plan::default() }))
+    let steps = (scale.replicas..now.replicas)
+        .rev()
+        .map(|left| step(seen, scale, now, left))
+        .collect();
+    Ok(Decision::Go(Plan {
+        steps: around(seen, memo, steps),
+        notes: notes(seen, memo, scale, now),
+        ..Plan::default()
+    }))
 }
 
 fn step(seen: &Snapshot, scale: &Scale, now: Range, left: u32) -> Step {
@@ -92,7 +127,12 @@ fn step(seen: &Snapshot, scale: &Scale, now: Range, left: u32) -> Step {
     } else {
         ", and wait until it is gone"
     };
-    Step::range(format!("stop {pod}"), format!("stop {pod}{until}"), now.with(left + 1), now.with(left))
+    Step::range(
+        format!("stop {pod}"),
+        format!("stop {pod}{until}"),
+        now.with(left + 1),
+        now.with(left),
+    )
 }
 
 fn notes(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Vec<String> {
@@ -102,9 +142,17 @@ fn notes(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Vec<String>
     if scale.history.is_some() {
         let groups = Groups::of(seen);
         let quorum = groups.primaries().next().and_then(|one| one.quorum(seen));
-        let after = quorum.as_ref().map(|quorum| removed.iter().fold(quorum.clone(), |quorum, left| quorum.without(*left)));
+        let after = quorum.as_ref().map(|quorum| {
+            removed
+                .iter()
+                .fold(quorum.clone(), |quorum, left| quorum.without(*left))
+        });
         notes.extend(arithmetic(scale.replicas, after.as_ref()));
-        notes.extend(quorum.filter(|_| scale.replicas == 1).and_then(|quorum| last_shutdown_note(seen, now, &quorum)));
+        notes.extend(
+            quorum
+                .filter(|_| scale.replicas == 1)
+                .and_then(|quorum| last_shutdown_note(seen, now, &quorum)),
+        );
     } else if scale.replicas == 1 {
         notes.push("The remaining server is then the only copy, and a new replica has no other replica to copy from.".to_owned());
     }
@@ -145,8 +193,15 @@ fn unreadable(seen: &Snapshot, scale: &Scale) -> Option<String> {
 
 /// What to do with such volumes, which `scale` and `pvc prune` do not touch. A replica continues from its own `master.info`.
 fn by_hand(seen: &Snapshot, now: Range, removed: &BTreeSet<Ordinal>, why: &str) -> String {
-    let (set, name, namespace) = (&seen.objects.stateful_set, &seen.target.name, &seen.target.namespace);
-    let claims: Vec<String> = removed.iter().flat_map(|ordinal| set.claims_of(*ordinal)).collect();
+    let (set, name, namespace) = (
+        &seen.objects.stateful_set,
+        &seen.target.name,
+        &seen.target.namespace,
+    );
+    let claims: Vec<String> = removed
+        .iter()
+        .flat_map(|ordinal| set.claims_of(*ordinal))
+        .collect();
     let (pods, claims) = (names(seen, removed.iter().copied()), claims.join(" "));
     let delete = if claims.is_empty() {
         String::new()
@@ -164,7 +219,10 @@ fn by_hand(seen: &Snapshot, now: Range, removed: &BTreeSet<Ordinal>, why: &str) 
 /// The warning when one of two members is removed, and the other one depends on its graceful shutdown.
 fn last_shutdown_note(seen: &Snapshot, now: Range, quorum: &Quorum) -> Option<String> {
     let [last, left] = [Ordinal(now.start), Ordinal(now.start + 1)];
-    let two = now.ordinals().skip(2).fold(quorum.clone(), |quorum, left| quorum.without(left));
+    let two = now
+        .ordinals()
+        .skip(2)
+        .fold(quorum.clone(), |quorum, left| quorum.without(left));
     (!two.survives_loss([left])).then(|| {
         format!(
             "{} must shut down gracefully: if it is killed instead (its grace period ends, or its node fails), {} stops accepting writes \

@@ -20,24 +20,37 @@ pub fn other_number(seen: &Snapshot, now: Range, expected: u32) -> Refusal {
 
 pub fn to_zero(seen: &Snapshot) -> Refusal {
     let name = &seen.target.name;
-    let summary = format!("{name} cannot be scaled to 0: use `stop`, which records and checks the member that stops last");
+    let summary = format!(
+        "{name} cannot be scaled to 0: use `stop`, which records and checks the member that stops last"
+    );
     Refusal::new(&rules::TO_ZERO, summary).plugin(&format!("stop {name}"))
 }
 
 pub fn too_many(seen: &Snapshot, replicas: u32) -> Refusal {
-    let summary =
-        format!("{} cannot be scaled to {}: ordinals above {} are not supported", seen.target.name, replicas, MOST_ORDINALS - 1);
-    Refusal::new(&rules::NOT_SCALED, summary).because([format!("spec.ordinals.start: {}", seen.objects.stateful_set.start)])
+    let summary = format!(
+        "{} cannot be scaled to {}: ordinals above {} are not supported",
+        seen.target.name,
+        replicas,
+        MOST_ORDINALS - 1
+    );
+    Refusal::new(&rules::NOT_SCALED, summary).because([format!(
+        "spec.ordinals.start: {}",
+        seen.objects.stateful_set.start
+    )])
 }
 
 /// Another client has removed more replicas than this scale-in was to remove. It adds none back: their volumes may be outdated, and only a
 /// scale-out gives new replicas a copy.
 pub fn fewer_already(seen: &Snapshot, replicas: u32) -> Refusal {
     let name = &seen.target.name;
-    let summary =
-        format!("{name} already has fewer than the {replicas} replicas that this scale-in was to leave; it does not add any");
+    let summary = format!(
+        "{name} already has fewer than the {replicas} replicas that this scale-in was to leave; it does not add any"
+    );
     Refusal::new(&rules::NO_SEED, summary)
-        .because([format!("spec.replicas: {}", seen.objects.stateful_set.replicas)])
+        .because([format!(
+            "spec.replicas: {}",
+            seen.objects.stateful_set.replicas
+        )])
         .plugin(&format!("operation abort {name}"))
         .plugin(&format!("scale {name} --replicas {replicas}"))
 }
@@ -47,7 +60,9 @@ pub fn not_scaled(seen: &Snapshot, topology: &Topology, replicas: u32) -> Refusa
     let name = &seen.target.name;
     match topology {
         Topology::Single => {
-            let summary = format!("{name} is a single server: another pod would be another database, writable and empty");
+            let summary = format!(
+                "{name} is a single server: another pod would be another database, writable and empty"
+            );
             let refusal = Refusal::new(&rules::NOT_SCALED, summary);
             let left = kept(seen);
             if left.is_empty() {
@@ -55,14 +70,24 @@ pub fn not_scaled(seen: &Snapshot, topology: &Topology, replicas: u32) -> Refusa
             }
             // It may have had replicas. They can be added again up to the highest ordinal below which all volumes exist.
             let now = Range::of(&seen.objects.stateful_set);
-            let reused = (now.replicas + 1..=replicas).rev().find(|replicas| left::there(seen, now, *replicas) == Ok(true));
-            let refusal = refusal.because(left.iter().map(|pod| format!("volumes of {pod} still exist")));
+            let reused = (now.replicas + 1..=replicas)
+                .rev()
+                .find(|replicas| left::there(seen, now, *replicas) == Ok(true));
+            let refusal = refusal.because(
+                left.iter()
+                    .map(|pod| format!("volumes of {pod} still exist")),
+            );
             match reused {
-                Some(replicas) => refusal.plugin(&format!("scale {name} --replicas {replicas} --reuse-pvcs")),
+                Some(replicas) => {
+                    refusal.plugin(&format!("scale {name} --replicas {replicas} --reuse-pvcs"))
+                }
                 None => refusal,
             }
         }
-        Topology::Independent | Topology::Galera | Topology::Replication { .. } | Topology::Unknown { .. } => {
+        Topology::Independent
+        | Topology::Galera
+        | Topology::Replication { .. }
+        | Topology::Unknown { .. } => {
             let summary = format!(
                 "the servers of {name} do not replicate from each other: each has its own data, and a new one would be empty"
             );

@@ -56,7 +56,10 @@ pub struct Scale {
 impl Scale {
     /// Each loss that the user has accepted.
     pub(super) fn accepts(&self) -> impl Iterator<Item = &str> {
-        self.accepted.iter().flat_map(Loss::parts).flat_map(|words| words.split(','))
+        self.accepted
+            .iter()
+            .flat_map(Loss::parts)
+            .flat_map(|words| words.split(','))
     }
 }
 

@@ -70,7 +70,9 @@ pub(super) fn begin(number: &ScaleRequest, seen: &Snapshot) -> Result<Beginning<
     let mut seeding = None;
     let topology = match Topology::of(seen) {
         // Its replicas are outside of this StatefulSet, and another pod in it would not become one.
-        Topology::Replication { primary: Primary::Pod(_) } if now.replicas == 1 => Topology::Single,
+        Topology::Replication {
+            primary: Primary::Pod(_),
+        } if now.replicas == 1 => Topology::Single,
         topology => topology,
     };
     let history = match topology {
@@ -88,7 +90,11 @@ pub(super) fn begin(number: &ScaleRequest, seen: &Snapshot) -> Result<Beginning<
             None
         }
         // The volumes of earlier replicas show how they replicated.
-        Topology::Single if out && number.volumes == Volumes::Reuse && left::there(seen, now, number.replicas)? => {
+        Topology::Single
+            if out
+                && number.volumes == Volumes::Reuse
+                && left::there(seen, now, number.replicas)? =>
+        {
             match seeding::begin(seen, number, now)? {
                 Ok(begun) => seeding = Some(begun),
                 Err(refusal) => return Ok(Beginning::Refuse(refusal)),
@@ -96,9 +102,17 @@ pub(super) fn begin(number: &ScaleRequest, seen: &Snapshot) -> Result<Beginning<
             None
         }
         Topology::Unknown { .. } => {
-            return Err(Why::Failed("the kind of cluster is unknown: no server responds".to_owned()));
+            return Err(Why::Failed(
+                "the kind of cluster is unknown: no server responds".to_owned(),
+            ));
         }
-        other => return Ok(Beginning::Refuse(kind::not_scaled(seen, &other, number.replicas))),
+        other => {
+            return Ok(Beginning::Refuse(kind::not_scaled(
+                seen,
+                &other,
+                number.replicas,
+            )));
+        }
     };
     let mut scale = Scale {
         replicas: number.replicas,
@@ -110,13 +124,20 @@ pub(super) fn begin(number: &ScaleRequest, seen: &Snapshot) -> Result<Beginning<
         accepted: number.accepted.clone(),
     };
     if let Some(pod) = leaving(seen, now) {
-        let why = format!("{} still exists, but its ordinal is not in the StatefulSet any more", pod.name);
+        let why = format!(
+            "{} still exists, but its ordinal is not in the StatefulSet any more",
+            pod.name
+        );
         return Ok(Beginning::Refuse(not_now(seen, [why])));
     }
     if let Err(why) = whole(seen, &scale, now) {
         return Ok(Beginning::Refuse(not_now(seen, [why])));
     }
-    let refusal = if out { stale::begin(seen, number, &mut scale, now)? } else { inwards::begin(seen, &scale, now)? };
+    let refusal = if out {
+        stale::begin(seen, number, &mut scale, now)?
+    } else {
+        inwards::begin(seen, &scale, now)?
+    };
     Ok(match refusal {
         Some(refusal) => Beginning::Refuse(refusal),
         None => Beginning::of(seen, scale),
@@ -131,7 +152,10 @@ fn not_to(seen: &Snapshot, now: Range, number: &ScaleRequest) -> Option<Refusal>
         return Some(kind::to_zero(seen));
     }
     if now.replicas == 0 {
-        return Some(not_now(seen, ["spec.replicas: 0".to_owned()]).plugin(&format!("start {}", seen.target.name)));
+        return Some(
+            not_now(seen, ["spec.replicas: 0".to_owned()])
+                .plugin(&format!("start {}", seen.target.name)),
+        );
     }
     (now.with(number.replicas).end() > MOST_ORDINALS).then(|| kind::too_many(seen, number.replicas))
 }
@@ -140,7 +164,9 @@ fn not_to(seen: &Snapshot, now: Range, number: &ScaleRequest) -> Option<Refusal>
 fn history(seen: &Snapshot, now: Range) -> Result<Uuid, String> {
     let first = Ordinal(now.start);
     let history = galera(seen, first).map(|galera| galera.status.cluster_state_uuid);
-    history.filter(|history| !history.is_nil()).ok_or_else(|| format!("{} reports no state UUID", seen.pod_name(first)))
+    history
+        .filter(|history| !history.is_nil())
+        .ok_or_else(|| format!("{} reports no state UUID", seen.pod_name(first)))
 }
 
 impl Procedure for Scale {
@@ -175,7 +201,9 @@ impl Procedure for Scale {
     }
 
     fn learns(&mut self, act: &Action, learned: &Learned, _aborting: bool) {
-        let Some(seeding) = &mut self.seeding else { return };
+        let Some(seeding) = &mut self.seeding else {
+            return;
+        };
         match act {
             Action::Claim { ordinal, .. } => {
                 seeding.made.extend(learned.claims.clone());
@@ -196,7 +224,10 @@ impl Procedure for Scale {
 }
 
 fn decide(seen: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decision, Why> {
-    let (set, now) = (&seen.objects.stateful_set, Range::of(&seen.objects.stateful_set));
+    let (set, now) = (
+        &seen.objects.stateful_set,
+        Range::of(&seen.objects.stateful_set),
+    );
     if let Some(stray) = &memo.stray {
         return Ok(Decision::Refuse(second_cluster(seen, stray)));
     }
@@ -204,7 +235,10 @@ fn decide(seen: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decision, Why> 
         return Ok(decision);
     }
     if let Some(step) = outwards::stop_second(seen, memo, now) {
-        return Ok(Decision::Go(Plan { steps: vec![step], ..Plan::default() }));
+        return Ok(Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }));
     }
     let there = now.replicas == scale.replicas;
     if set.deletes_claims_when_scaled && !there && !(memo.deleted_claims && now == memo.range) {
@@ -220,7 +254,11 @@ fn decide(seen: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decision, Why> 
     if now.replicas > scale.replicas {
         return inwards::next(seen, memo, scale, now);
     }
-    if let Some(decision) = scale.seeding.as_ref().and_then(|seeding| seeding::newest(seen, memo, seeding, now)) {
+    if let Some(decision) = scale
+        .seeding
+        .as_ref()
+        .and_then(|seeding| seeding::newest(seen, memo, seeding, now))
+    {
         return Ok(decision);
     }
     if !there {
@@ -230,7 +268,10 @@ fn decide(seen: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decision, Why> 
         Err(why) => outwards::waits(seen, memo, now, why),
         Ok(()) => match around(seen, memo, Vec::new()) {
             steps if steps.is_empty() => Decision::Done,
-            steps => Decision::Go(Plan { steps, ..Plan::default() }),
+            steps => Decision::Go(Plan {
+                steps,
+                ..Plan::default()
+            }),
         },
     })
 }

@@ -26,26 +26,48 @@ pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<D
     if let Err(why) = whole(seen, scale, now) {
         return Ok(waits(seen, memo, now, why));
     }
-    let Lying { mut steps, losses, mut notes } = match stale::next(seen, memo, scale, now)? {
+    let Lying {
+        mut steps,
+        losses,
+        mut notes,
+    } = match stale::next(seen, memo, scale, now)? {
         Ok(lying) => lying,
         Err(decision) => return Ok(decision),
     };
     for replicas in now.replicas..scale.replicas {
         let pod = seen.pod_name(Ordinal(now.start + replicas));
         let say = format!("start {pod}, and wait until it is Synced with the others");
-        steps.push(Step::range(format!("start {pod}"), say, now.with(replicas), now.with(replicas + 1)));
+        steps.push(Step::range(
+            format!("start {pod}"),
+            say,
+            now.with(replicas),
+            now.with(replicas + 1),
+        ));
     }
     notes.extend(self::notes(seen, memo, scale, now));
-    Ok(Decision::Go(Plan { steps: around(seen, memo, steps), losses, notes, ..Plan::default() }))
+    Ok(Decision::Go(Plan {
+        steps: around(seen, memo, steps),
+        losses,
+        notes,
+        ..Plan::default()
+    }))
 }
 
 /// The wait for a new member, with the reason why it has not joined yet.
 pub fn waits(seen: &Snapshot, memo: &Memo, now: Range, why: String) -> Decision {
-    let Some(newest) = newest(memo, now) else { return wait(why, AGREE) };
+    let Some(newest) = newest(memo, now) else {
+        return wait(why, AGREE);
+    };
     let name = seen.pod_name(newest);
-    let why = match seen.members.get(&newest).and_then(|member| member.pod.as_ref()) {
+    let why = match seen
+        .members
+        .get(&newest)
+        .and_then(|member| member.pod.as_ref())
+    {
         None => {
-            let held = held_back(seen, newest).map(|held| format!(": {held}")).unwrap_or_default();
+            let held = held_back(seen, newest)
+                .map(|held| format!(": {held}"))
+                .unwrap_or_default();
             format!("{name} has no pod yet{held}")
         }
         Some(pod) => match &pod.unscheduled {
@@ -58,20 +80,35 @@ pub fn waits(seen: &Snapshot, memo: &Memo, now: Range, why: String) -> Decision 
 
 /// The highest ordinal, if this operation has added it.
 pub fn newest(memo: &Memo, now: Range) -> Option<Ordinal> {
-    now.ordinals().next_back().filter(|newest| newest.0 >= memo.range.end())
+    now.ordinals()
+        .next_back()
+        .filter(|newest| newest.0 >= memo.range.end())
 }
 
 /// A new member that is Primary without the others is a second cluster: it is stopped at once (safety A7).
 pub fn stop_second(seen: &Snapshot, memo: &Memo, now: Range) -> Option<Step> {
     let newest = newest(memo, now)?;
     let groups = Groups::of(seen);
-    let apart = groups.primaries().any(|one| one.ordinals.iter().eq([&newest]) && one.others.is_empty());
-    let others = groups.primaries().any(|one| !one.ordinals.contains(&newest));
+    let apart = groups
+        .primaries()
+        .any(|one| one.ordinals.iter().eq([&newest]) && one.others.is_empty());
+    let others = groups
+        .primaries()
+        .any(|one| !one.ordinals.contains(&newest));
     (apart && others).then(|| {
         let pod = seen.pod_name(newest);
         let say = format!("stop {pod} again: it bootstrapped a second cluster instead of joining");
-        let step = Step::range(format!("stop the second cluster in {pod}"), say, now, now.with(now.replicas - 1));
-        Step { emergency: true, undo: None, ..step }
+        let step = Step::range(
+            format!("stop the second cluster in {pod}"),
+            say,
+            now,
+            now.with(now.replicas - 1),
+        );
+        Step {
+            emergency: true,
+            undo: None,
+            ..step
+        }
     })
 }
 
@@ -79,7 +116,10 @@ fn notes(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Vec<String>
     let mut notes: Vec<String> = copies(seen, scale, now).into_iter().collect();
     let groups = Groups::of(seen);
     let quorum = groups.primaries().next().and_then(|one| one.quorum(seen));
-    let added = now.with(scale.replicas).ordinals().skip(now.replicas as usize);
+    let added = now
+        .with(scale.replicas)
+        .ordinals()
+        .skip(now.replicas as usize);
     let after = quorum.map(|quorum| added.fold(quorum, |quorum, joined| quorum.with(joined)));
     notes.extend(arithmetic(scale.replicas, after.as_ref()));
     notes.push("If a new pod cannot be scheduled in time, replicas is set back.".to_owned());
@@ -95,14 +135,21 @@ fn notes(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Vec<String>
 fn copies(seen: &Snapshot, scale: &Scale, now: Range) -> Option<String> {
     let first = Ordinal(now.start);
     let method = galera(seen, first).map_or("rsync", |galera| galera.sst_method.as_str());
-    let used = seen.members.get(&first).and_then(|member| member.files.known().ok()).and_then(|disk| disk.data_bytes);
+    let used = seen
+        .members
+        .get(&first)
+        .and_then(|member| member.files.known().ok())
+        .and_then(|disk| disk.data_bytes);
     let size = used.map_or_else(String::new, |used| format!(", up to {} MiB", used >> 20));
     let blocks = match (method, now.replicas) {
         ("rsync" | "mysqldump", 1) => " The only member accepts no writes while it is the donor.",
         ("rsync" | "mysqldump", _) => " The donor accepts no writes meanwhile.",
         _ => "",
     };
-    let fresh = now.with(scale.replicas).ordinals().skip(now.replicas as usize);
+    let fresh = now
+        .with(scale.replicas)
+        .ordinals()
+        .skip(now.replicas as usize);
     let stale = |ordinal: &Ordinal| {
         let mut claims = seen.objects.stateful_set.claims_of(*ordinal);
         claims.any(|claim| scale.stale.contains_key(&claim))

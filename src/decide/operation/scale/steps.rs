@@ -13,7 +13,10 @@ use crate::model::snapshot::Snapshot;
 pub fn not_now(seen: &Snapshot, because: impl IntoIterator<Item = String>) -> Refusal {
     let name = &seen.target.name;
     let summary = format!("{name} is not healthy, so no member is added or removed");
-    Refusal::new(&rules::SCALE_NOT_NOW, summary).may_pass().because(because).plugin(&format!("status {name}"))
+    Refusal::new(&rules::SCALE_NOT_NOW, summary)
+        .may_pass()
+        .because(because)
+        .plugin(&format!("status {name}"))
 }
 
 /// The steps, after one that sets `whenScaled` to Retain and before one that restores Delete (safety B2). The latter deletes no PVC of a
@@ -30,15 +33,27 @@ pub fn around(seen: &Snapshot, memo: &Memo, steps: Vec<Step>) -> Vec<Step> {
     if !deletes || !steps.is_empty() {
         let say = "set whenScaled back to Delete: the volumes of pods that are already gone stay";
         all.extend(steps);
-        all.push(Step::new("restore whenScaled", say, Action::WhenScaled { delete: true }));
+        all.push(Step::new(
+            "restore whenScaled",
+            say,
+            Action::WhenScaled { delete: true },
+        ));
     }
     all
 }
 
 pub fn keep() -> Step {
-    let say = "set whenScaled to Retain: otherwise Kubernetes would delete the volumes of removed pods";
-    let step = Step::new("keep the volumes", say, Action::WhenScaled { delete: false });
-    Step { undo: Some(Action::WhenScaled { delete: true }), ..step }
+    let say =
+        "set whenScaled to Retain: otherwise Kubernetes would delete the volumes of removed pods";
+    let step = Step::new(
+        "keep the volumes",
+        say,
+        Action::WhenScaled { delete: false },
+    );
+    Step {
+        undo: Some(Action::WhenScaled { delete: true }),
+        ..step
+    }
 }
 
 /// How many members may fail at once, and whether an odd number would be as good.
@@ -61,19 +76,38 @@ pub fn arithmetic(replicas: u32, quorum: Option<&Quorum>) -> Option<String> {
 }
 
 pub fn members(count: u32) -> String {
-    if count == 1 { "1 member".to_owned() } else { format!("{count} members") }
+    if count == 1 {
+        "1 member".to_owned()
+    } else {
+        format!("{count} members")
+    }
 }
 
 pub fn names(seen: &Snapshot, ordinals: impl IntoIterator<Item = Ordinal>) -> String {
-    ordinals.into_iter().map(|ordinal| seen.pod_name(ordinal)).collect::<Vec<_>>().join(", ")
+    ordinals
+        .into_iter()
+        .map(|ordinal| seen.pod_name(ordinal))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Pods outside of the range whose PVCs still exist.
 #[must_use]
 pub fn kept(seen: &Snapshot) -> Vec<String> {
     let set = &seen.objects.stateful_set;
-    let claims = seen.objects.claims.known().into_iter().flatten().filter(|claim| claim.deletion.is_none());
-    let outside: BTreeSet<Ordinal> =
-        claims.filter_map(|claim| set.ordinal_of_claim(&claim.name)).filter(|ordinal| !set.wants(*ordinal)).collect();
-    outside.into_iter().map(|ordinal| seen.pod_name(ordinal)).collect()
+    let claims = seen
+        .objects
+        .claims
+        .known()
+        .into_iter()
+        .flatten()
+        .filter(|claim| claim.deletion.is_none());
+    let outside: BTreeSet<Ordinal> = claims
+        .filter_map(|claim| set.ordinal_of_claim(&claim.name))
+        .filter(|ordinal| !set.wants(*ordinal))
+        .collect();
+    outside
+        .into_iter()
+        .map(|ordinal| seen.pod_name(ordinal))
+        .collect()
 }

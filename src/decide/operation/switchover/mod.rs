@@ -56,10 +56,22 @@ pub struct Promotion {
 impl Promotion {
     /// The flags, as they are typed.
     pub(super) fn flags(&self) -> String {
-        let to = self.to.as_ref().map_or_else(String::new, |pod| format!(" --to {pod}"));
-        let expected = self.expected.as_ref().map_or_else(String::new, |pod| format!(" --expected-primary {pod}"));
-        let external = if self.external { " --routing external" } else { "" };
-        let drain = self.drain.map_or_else(String::new, |seconds| format!(" --drain {seconds}s"));
+        let to = self
+            .to
+            .as_ref()
+            .map_or_else(String::new, |pod| format!(" --to {pod}"));
+        let expected = self
+            .expected
+            .as_ref()
+            .map_or_else(String::new, |pod| format!(" --expected-primary {pod}"));
+        let external = if self.external {
+            " --routing external"
+        } else {
+            ""
+        };
+        let drain = self
+            .drain
+            .map_or_else(String::new, |seconds| format!(" --drain {seconds}s"));
         format!("{to}{expected}{external}{drain}")
     }
 }
@@ -155,32 +167,59 @@ pub(super) fn begin(asked: &Promotion, seen: &Snapshot) -> Result<Beginning<Swit
     };
     let pod = seen.pod_name(from);
     if let Some(expected) = asked.expected.as_ref().filter(|expected| **expected != pod) {
-        let refusal = Refusal::new(&rules::OTHER_PRIMARY, format!("the primary of {name} is {pod}, not {expected}"));
+        let refusal = Refusal::new(
+            &rules::OTHER_PRIMARY,
+            format!("the primary of {name} is {pod}, not {expected}"),
+        );
         return Ok(Beginning::Refuse(refusal.plugin(&format!("status {name}"))));
     }
     let is_plain = is_plain(seen);
     if to == Some(from) {
-        let already = || Ok(Beginning::Nothing(format!("{pod} is the primary of {name} already")));
-        return if is_plain { strays::begin(seen, from) } else { already() };
+        let already = || {
+            Ok(Beginning::Nothing(format!(
+                "{pod} is the primary of {name} already"
+            )))
+        };
+        return if is_plain {
+            strays::begin(seen, from)
+        } else {
+            already()
+        };
     }
     if let Err(why) = in_step(seen, from, &left_out(seen, from, to), asked.max_lag) {
-        let summary = format!("{pod} stays the primary of {name}: not every server has caught up with it");
-        let refusal = Refusal::new(&rules::NOT_IN_STEP, summary).may_pass().because([why]).plugin(&format!("status {name}"));
+        let summary =
+            format!("{pod} stays the primary of {name}: not every server has caught up with it");
+        let refusal = Refusal::new(&rules::NOT_IN_STEP, summary)
+            .may_pass()
+            .because([why])
+            .plugin(&format!("status {name}"));
         return Ok(Beginning::Refuse(refusal));
     }
     let switchover = if manager::sets_roles(seen) {
         let chosen = candidates::choose(seen, from, to, asked)?;
-        operated::is_ready(seen).and(chosen).map(|to| Switchover::new(from, to, SwitchoverMethod::Operator {}))
+        operated::is_ready(seen)
+            .and(chosen)
+            .map(|to| Switchover::new(from, to, SwitchoverMethod::Operator {}))
     } else if is_plain {
-        candidates::choose(seen, from, to, asked)?
-            .map(|to| Switchover::new(from, to, SwitchoverMethod::Servers { external: asked.external }))
+        candidates::choose(seen, from, to, asked)?.map(|to| {
+            Switchover::new(
+                from,
+                to,
+                SwitchoverMethod::Servers {
+                    external: asked.external,
+                },
+            )
+        })
     } else {
         writer::begin(seen, from, to)
     };
     Ok(match switchover {
         Ok(mut switchover) => {
             let is_galera = Topology::of(seen) == Topology::Galera;
-            switchover.drain = asked.drain.filter(|_| is_galera).map(|seconds| Drain { seconds, done: false });
+            switchover.drain = asked.drain.filter(|_| is_galera).map(|seconds| Drain {
+                seconds,
+                done: false,
+            });
             Beginning::of(seen, switchover)
         }
         Err(refusal) => Beginning::Refuse(refusal),
@@ -191,11 +230,16 @@ pub(super) fn begin(asked: &Promotion, seen: &Snapshot) -> Result<Beginning<Swit
 fn asked_for(seen: &Snapshot, pod: Option<&String>) -> Result<Option<Ordinal>, Refusal> {
     let set = &seen.objects.stateful_set;
     let Some(pod) = pod else { return Ok(None) };
-    if let Some(ordinal) = Ordinal::of_pod(&seen.target.name, pod).filter(|ordinal| set.wants(*ordinal)) {
+    if let Some(ordinal) =
+        Ordinal::of_pod(&seen.target.name, pod).filter(|ordinal| set.wants(*ordinal))
+    {
         return Ok(Some(ordinal));
     }
     let pods: Vec<String> = set.wanted().map(|ordinal| seen.pod_name(ordinal)).collect();
-    let refusal = Refusal::new(&rules::CANNOT_LEAD, format!("{pod} is not a pod of {}", set.name));
+    let refusal = Refusal::new(
+        &rules::CANNOT_LEAD,
+        format!("{pod} is not a pod of {}", set.name),
+    );
     Err(refusal.because([format!("its pods: {}", pods.join(", "))]))
 }
 
@@ -206,22 +250,36 @@ fn asked_for(seen: &Snapshot, pod: Option<&String>) -> Result<Option<Ordinal>, R
 fn primary(seen: &Snapshot, named: Option<Ordinal>) -> Result<Result<Ordinal, Refusal>, Why> {
     let topology = Topology::of(seen);
     let is_meant = |ordinal: &Ordinal| {
-        let leads = server(seen, *ordinal).is_some_and(|server| !server.read_only && server.channels.is_empty());
+        let leads = server(seen, *ordinal)
+            .is_some_and(|server| !server.read_only && server.channels.is_empty());
         leads && !manager::sets_roles(seen)
     };
     Ok(match topology {
-        Topology::Replication { primary: Primary::Pod(primary) } => Ok(primary),
+        Topology::Replication {
+            primary: Primary::Pod(primary),
+        } => Ok(primary),
         Topology::Galera => match operated::primary(seen) {
             Some(primary) => Ok(primary),
             None => writer::primary(seen)?,
         },
-        Topology::Unknown { .. } | Topology::Replication { primary: Primary::Unclear } => {
-            return Err(Why::Failed("it is unknown which server is the primary: too few servers respond".to_owned()));
+        Topology::Unknown { .. }
+        | Topology::Replication {
+            primary: Primary::Unclear,
+        } => {
+            return Err(Why::Failed(
+                "it is unknown which server is the primary: too few servers respond".to_owned(),
+            ));
         }
-        Topology::Independent | Topology::Replication { primary: Primary::Several(_) } => {
-            named.filter(is_meant).ok_or_else(|| no_role(seen, &topology))
-        }
-        Topology::Single | Topology::Replication { primary: Primary::Outside { .. } } => Err(no_role(seen, &topology)),
+        Topology::Independent
+        | Topology::Replication {
+            primary: Primary::Several(_),
+        } => named
+            .filter(is_meant)
+            .ok_or_else(|| no_role(seen, &topology)),
+        Topology::Single
+        | Topology::Replication {
+            primary: Primary::Outside { .. },
+        } => Err(no_role(seen, &topology)),
     })
 }
 
@@ -243,7 +301,9 @@ impl Switchover {
 
     /// Notes whether the new primary has kept what it replicated from.
     pub fn keeps_source(&mut self, keeps: bool) {
-        self.failed.iter_mut().for_each(|failed| failed.keeps_source = keeps);
+        self.failed
+            .iter_mut()
+            .for_each(|failed| failed.keeps_source = keeps);
     }
 
     /// Whether the old primary does not respond, and no other server was promoted yet.
@@ -256,7 +316,9 @@ impl Switchover {
     #[must_use]
     pub fn has_diverged(&self, seen: &Snapshot) -> bool {
         let both = server(seen, self.from).zip(server(seen, self.to));
-        self.failed.is_some() && self.moved && both.is_some_and(|(old, new)| written_alone(old, new).is_some())
+        self.failed.is_some()
+            && self.moved
+            && both.is_some_and(|(old, new)| written_alone(old, new).is_some())
     }
 
     /// How the servers replicate when it is complete.
@@ -267,7 +329,11 @@ impl Switchover {
 
 /// Replicas that a switchover between the servers of a set does not wait for.
 fn left_out(seen: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ordinal> {
-    if is_plain(seen) { away(seen, from, to) } else { BTreeSet::new() }
+    if is_plain(seen) {
+        away(seen, from, to)
+    } else {
+        BTreeSet::new()
+    }
 }
 
 /// Whether its servers replicate, and no operator manages them.
@@ -276,18 +342,29 @@ fn is_plain(seen: &Snapshot) -> bool {
 }
 
 /// Whether every server but these responds and has caught up with the primary.
-fn in_step(seen: &Snapshot, primary: Ordinal, but: &BTreeSet<Ordinal>, behind: u64) -> Result<(), String> {
+fn in_step(
+    seen: &Snapshot,
+    primary: Ordinal,
+    but: &BTreeSet<Ordinal>,
+    behind: u64,
+) -> Result<(), String> {
     let writable = server(seen, primary).is_none_or(|server| !server.read_only);
     formation(seen, primary, writable)?.within(seen, but, behind)
 }
 
-pub(super) fn formation(seen: &Snapshot, primary: Ordinal, writable: bool) -> Result<Formation, String> {
+pub(super) fn formation(
+    seen: &Snapshot,
+    primary: Ordinal,
+    writable: bool,
+) -> Result<Formation, String> {
     if Topology::of(seen) != Topology::Galera {
         return Ok(Formation::Replication { primary, writable });
     }
     let galera = server(seen, primary).and_then(|server| server.galera.as_ref());
     let galera = galera.ok_or_else(|| format!("{} does not respond", seen.pod_name(primary)))?;
-    Ok(Formation::Galera { state_uuid: galera.status.cluster_state_uuid })
+    Ok(Formation::Galera {
+        state_uuid: galera.status.cluster_state_uuid,
+    })
 }
 
 impl Procedure for Switchover {
@@ -299,11 +376,25 @@ impl Procedure for Switchover {
     }
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        let (name, old, new) = (&seen.target.name, seen.pod_name(self.from), seen.pod_name(self.to));
-        let all_respond = seen.objects.stateful_set.wanted().all(|ordinal| server(seen, ordinal).is_some());
-        let others = if all_respond { "all others" } else { "the others that respond" };
+        let (name, old, new) = (
+            &seen.target.name,
+            seen.pod_name(self.from),
+            seen.pod_name(self.to),
+        );
+        let all_respond = seen
+            .objects
+            .stateful_set
+            .wanted()
+            .all(|ordinal| server(seen, ordinal).is_some());
+        let others = if all_respond {
+            "all others"
+        } else {
+            "the others that respond"
+        };
         Completion::new(match (Topology::of(seen), &self.failed) {
-            (Topology::Galera, _) => format!("New client connections for writes go to {new} instead of {old}."),
+            (Topology::Galera, _) => {
+                format!("New client connections for writes go to {new} instead of {old}.")
+            }
             (_, Some(_)) => format!("{new} is the primary of {name}."),
             (_, None) => format!("{new} is the primary of {name}, and {others} replicate from it."),
         })
@@ -322,7 +413,8 @@ impl Procedure for Switchover {
     }
 
     fn settled(&self, seen: &Snapshot, _memo: &Memo, _begun: &[Begun]) -> Option<Step> {
-        operated::called_off(seen, self).filter(|_| matches!(self.way, SwitchoverMethod::Operator { .. }))
+        operated::called_off(seen, self)
+            .filter(|_| matches!(self.way, SwitchoverMethod::Operator { .. }))
     }
 
     fn primary_move(&self) -> Option<&PrimaryMove> {
@@ -332,22 +424,49 @@ impl Procedure for Switchover {
     fn asks(&self, seen: &Snapshot) -> Vec<Inquiry> {
         let elsewhere = self.failed.is_some() && !failover::has_started(seen, self.from);
         let elsewhere = elsewhere.then_some(Inquiry::Nodes(self.from));
-        let promotes = self.way != SwitchoverMethod::Strays && Topology::of(seen) != Topology::Galera;
-        elsewhere.into_iter().chain(promotes.then_some(Inquiry::Activity { from: self.from, to: self.to })).collect()
+        let promotes =
+            self.way != SwitchoverMethod::Strays && Topology::of(seen) != Topology::Galera;
+        elsewhere
+            .into_iter()
+            .chain(promotes.then_some(Inquiry::Activity {
+                from: self.from,
+                to: self.to,
+            }))
+            .collect()
     }
 
     fn remarks(&self, seen: &Snapshot) -> Vec<String> {
-        let time = self.unwritable_ms.map(|time| format!("No client could write for {}.{:02} s.", time / 1000, time % 1000 / 10));
+        let time = self.unwritable_ms.map(|time| {
+            format!(
+                "No client could write for {}.{:02} s.",
+                time / 1000,
+                time % 1000 / 10
+            )
+        });
         let away = away_note(seen, self.from, self.to, &self.away);
         let drained = self.drain.is_some_and(|drain| drain.done);
-        let clients = drained.then(|| format!("The client connections to {} were closed.", seen.pod_name(self.from)));
-        let behind = self.failed.iter().flat_map(|failed| failover::remarks(seen, self, failed));
-        time.into_iter().chain(clients).chain(away).chain(behind).collect()
+        let clients = drained.then(|| {
+            format!(
+                "The client connections to {} were closed.",
+                seen.pod_name(self.from)
+            )
+        });
+        let behind = self
+            .failed
+            .iter()
+            .flat_map(|failed| failover::remarks(seen, self, failed));
+        time.into_iter()
+            .chain(clients)
+            .chain(away)
+            .chain(behind)
+            .collect()
     }
 
     fn begins(&mut self, step: &Step, at: Timestamp) {
         if let Action::Promote { ordinal, .. } = step.act {
-            self.primary_move.iter_mut().for_each(|primary_move| primary_move.begins_to_promote(ordinal));
+            self.primary_move
+                .iter_mut()
+                .for_each(|primary_move| primary_move.begins_to_promote(ordinal));
             self.promoted.get_or_insert(at);
         }
     }
@@ -367,7 +486,11 @@ impl Procedure for Switchover {
             }
             Action::FinishPrimaryMove { ordinal, .. } => {
                 self.moved = *ordinal == self.to;
-                self.away = self.primary_move.take().map(|primary_move| primary_move.away).unwrap_or_default();
+                self.away = self
+                    .primary_move
+                    .take()
+                    .map(|primary_move| primary_move.away)
+                    .unwrap_or_default();
             }
             _ => {}
         }
@@ -390,13 +513,18 @@ fn decide(seen: &Snapshot, switchover: &Switchover) -> Result<Decision, Why> {
         SwitchoverMethod::Strays => return Ok(strays::decide(seen, switchover.to)),
     };
     if switchover.moved {
-        let whole = switchover.formation(seen).and_then(|formation| formation.whole(seen, &switchover.away));
+        let whole = switchover
+            .formation(seen)
+            .and_then(|formation| formation.whole(seen, &switchover.away));
         let whole = whole.and_then(|()| routing::reached(seen, switchover.to));
         return Ok(whole.map_or_else(|why| wait(why, AGREE), |()| Decision::Done));
     }
     if let Some(primary_move) = &switchover.primary_move {
         return Ok(match primary_move.left(seen) {
-            Ok(steps) => Decision::Go(Plan { steps, ..Plan::default() }),
+            Ok(steps) => Decision::Go(Plan {
+                steps,
+                ..Plan::default()
+            }),
             Err(why) => wait(why, AWAITED),
         });
     }
@@ -406,9 +534,18 @@ fn decide(seen: &Snapshot, switchover: &Switchover) -> Result<Decision, Why> {
         Ok(primary_move) => match primary_move.left(seen) {
             Err(why) => wait(why, AWAITED),
             Ok(left) => {
-                let steps = std::iter::once(primary_move.begun(seen)).chain(left).collect();
-                let notes = [primary_move.note(seen)].into_iter().chain(away_note(seen, from, to, &primary_move.away)).collect();
-                Decision::Go(Plan { steps, notes, ..Plan::default() })
+                let steps = std::iter::once(primary_move.begun(seen))
+                    .chain(left)
+                    .collect();
+                let notes = [primary_move.note(seen)]
+                    .into_iter()
+                    .chain(away_note(seen, from, to, &primary_move.away))
+                    .collect();
+                Decision::Go(Plan {
+                    steps,
+                    notes,
+                    ..Plan::default()
+                })
             }
         },
     })
@@ -423,10 +560,15 @@ fn back(seen: &Snapshot, switchover: &Switchover, begun: &[Begun]) -> Decision {
         SwitchoverMethod::Strays => return Decision::Done,
         SwitchoverMethod::Servers { .. } => {}
     }
-    let Some(primary_move) = &switchover.primary_move else { return Decision::Done };
+    let Some(primary_move) = &switchover.primary_move else {
+        return Decision::Done;
+    };
     match primary_move.taken_back(seen, begun) {
         Err(why) => wait(why, AWAITED),
         Ok(steps) if steps.is_empty() => Decision::Done,
-        Ok(steps) => Decision::Go(Plan { steps, ..Plan::default() }),
+        Ok(steps) => Decision::Go(Plan {
+            steps,
+            ..Plan::default()
+        }),
     }
 }

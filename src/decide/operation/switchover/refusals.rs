@@ -13,7 +13,12 @@ use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
 /// Why this server cannot become the primary.
-pub fn cannot(seen: &Snapshot, goal: Goal, (from, to): (Ordinal, Ordinal), obstacle: &PromotionObstacle) -> Refusal {
+pub fn cannot(
+    seen: &Snapshot,
+    goal: Goal,
+    (from, to): (Ordinal, Ordinal),
+    obstacle: &PromotionObstacle,
+) -> Refusal {
     let (old, new, name) = (seen.pod_name(from), seen.pod_name(to), &seen.target.name);
     let because = [obstacle.because().to_owned()];
     match obstacle {
@@ -21,36 +26,55 @@ pub fn cannot(seen: &Snapshot, goal: Goal, (from, to): (Ordinal, Ordinal), obsta
             let summary = format!("clients of {old} would not reach {new}");
             Refusal::new(&rules::CLIENTS_STAY, summary)
                 .because(because)
-                .plugin(&format!("{} {name} --to {new} --routing external", goal.verb()))
+                .plugin(&format!(
+                    "{} {name} --to {new} --routing external",
+                    goal.verb()
+                ))
         }
         PromotionObstacle::StartsWritable(_) => {
-            let summary = format!("{old} would be a replica, and would accept writes after its next restart");
+            let summary =
+                format!("{old} would be a replica, and would accept writes after its next restart");
             Refusal::new(&OPENS_ITSELF, summary).because(because)
         }
-        PromotionObstacle::Candidate(_) | PromotionObstacle::Others(_) => {
-            Refusal::new(&rules::CANNOT_LEAD, format!("{new} cannot become the primary"))
-                .because(because)
-                .because(settings(seen, from, to))
-                .commands(remedies(seen, from))
-        }
+        PromotionObstacle::Candidate(_) | PromotionObstacle::Others(_) => Refusal::new(
+            &rules::CANNOT_LEAD,
+            format!("{new} cannot become the primary"),
+        )
+        .because(because)
+        .because(settings(seen, from, to))
+        .commands(remedies(seen, from)),
     }
 }
 
 /// The required settings that take a restart, so that the user learns all of them at once.
 fn settings(seen: &Snapshot, from: Ordinal, to: Ordinal) -> impl Iterator<Item = String> {
     let logs = server(seen, to).is_none_or(|new| new.binlog.enabled && new.binlog.logs_replicated);
-    let missing = [(!logs, to, "log_bin, log_slave_updates=ON"), (starts_writable(seen, from), from, "read_only=ON")];
-    let missing = missing.into_iter().filter(|(is_missing, ..)| *is_missing && !manager::sets_roles(seen));
-    missing.map(|(_, ordinal, setting)| format!("required in the configuration of {}: {setting}", seen.pod_name(ordinal)))
+    let missing = [
+        (!logs, to, "log_bin, log_slave_updates=ON"),
+        (starts_writable(seen, from), from, "read_only=ON"),
+    ];
+    let missing = missing
+        .into_iter()
+        .filter(|(is_missing, ..)| *is_missing && !manager::sets_roles(seen));
+    missing.map(|(_, ordinal, setting)| {
+        format!(
+            "required in the configuration of {}: {setting}",
+            seen.pod_name(ordinal)
+        )
+    })
 }
 
 /// Sets in which no server is the primary of the others.
 pub fn no_role(seen: &Snapshot, topology: &Topology) -> Refusal {
     let name = &seen.target.name;
     let what = match topology {
-        Topology::Single => "has one server, so there is no other one that could become the primary".to_owned(),
+        Topology::Single => {
+            "has one server, so there is no other one that could become the primary".to_owned()
+        }
         Topology::Independent => "has servers that do not replicate from each other".to_owned(),
-        Topology::Replication { primary: Primary::Outside { host, .. } } => {
+        Topology::Replication {
+            primary: Primary::Outside { host, .. },
+        } => {
             format!("has only replicas: their primary is {host}, outside of this StatefulSet")
         }
         _ => "has replicas that do not all replicate from one primary".to_owned(),

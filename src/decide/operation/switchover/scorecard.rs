@@ -25,15 +25,26 @@ const SHOWN: usize = 3;
 #[must_use]
 pub fn busy(seen: &Snapshot, primary: Ordinal, activity: &Fact<Activity>) -> Option<Refusal> {
     let blockers = &activity.known().ok()?.blockers;
-    let summary = format!("no client could write until these statements and locks on {} have ended", seen.pod_name(primary));
+    let summary = format!(
+        "no client could write until these statements and locks on {} have ended",
+        seen.pod_name(primary)
+    );
     let refusal = Refusal::new(&PRIMARY_BUSY, summary).because(blockers.clone());
     (!blockers.is_empty()).then(|| refusal.plugin(&format!("status {}", seen.target.name)))
 }
 
 /// The old primary, the new one, and the other replicas. `activity`: on the old primary; `None` for a failover.
 #[must_use]
-pub fn scorecards(seen: &Snapshot, from: Ordinal, to: Ordinal, activity: Option<&Fact<Activity>>) -> Vec<Scorecard> {
-    let others = replicas(seen, from).into_iter().filter(|ordinal| *ordinal != to).map(|ordinal| (ordinal, "replica"));
+pub fn scorecards(
+    seen: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+    activity: Option<&Fact<Activity>>,
+) -> Vec<Scorecard> {
+    let others = replicas(seen, from)
+        .into_iter()
+        .filter(|ordinal| *ordinal != to)
+        .map(|ordinal| (ordinal, "replica"));
     let card = |(ordinal, role): (Ordinal, &'static str)| {
         let mut checks = match seen.members.get(&ordinal).map(|member| &member.server) {
             None => vec![("server", "has no pod".to_owned())],
@@ -45,40 +56,76 @@ pub fn scorecards(seen: &Snapshot, from: Ordinal, to: Ordinal, activity: Option<
         if ordinal == from {
             checks.extend(restart_risk(seen).map(|risk| ("restart", risk)));
         } else {
-            checks.extend(unfit(seen, from, ordinal, activity.is_some()).map(|why| ("not eligible", why)));
+            checks.extend(
+                unfit(seen, from, ordinal, activity.is_some()).map(|why| ("not eligible", why)),
+            );
         }
-        Scorecard { pod: seen.pod_name(ordinal), role, checks }
+        Scorecard {
+            pod: seen.pod_name(ordinal),
+            role,
+            checks,
+        }
     };
-    [(from, "old primary"), (to, "new primary")].into_iter().chain(others).map(card).collect()
+    [(from, "old primary"), (to, "new primary")]
+        .into_iter()
+        .chain(others)
+        .map(card)
+        .collect()
 }
 
 fn unfit(seen: &Snapshot, from: Ordinal, ordinal: Ordinal, is_planned: bool) -> Option<String> {
     if !is_planned {
         return cannot_lead(seen, ordinal, from);
     }
-    let Ok(Some(PromotionObstacle::Candidate(why))) = obstacle(seen, from, ordinal, true) else { return None };
+    let Ok(Some(PromotionObstacle::Candidate(why))) = obstacle(seen, from, ordinal, true) else {
+        return None;
+    };
     Some(why)
 }
 
 /// Whether a script runs the statement only under some condition cannot be seen, so this is a warning.
 fn restart_risk(seen: &Snapshot) -> Option<String> {
-    let statement = seen.objects.stateful_set.layout.promoting_statement.as_ref()?;
-    Some(format!("the pod template contains `{statement}`: if that runs at every start, this server does not stay a replica"))
+    let statement = seen
+        .objects
+        .stateful_set
+        .layout
+        .promoting_statement
+        .as_ref()?;
+    Some(format!(
+        "the pod template contains `{statement}`: if that runs at every start, this server does not stay a replica"
+    ))
 }
 
 fn of_primary(primary: &Server, activity: Option<&Fact<Activity>>) -> Checks {
-    let mut checks = vec![("GTID", position(&primary.gtid.binlog_pos)), ("semi-sync", semi_sync(primary))];
+    let mut checks = vec![
+        ("GTID", position(&primary.gtid.binlog_pos)),
+        ("semi-sync", semi_sync(primary)),
+    ];
     match activity {
         None => {}
         Some(Fact::Unknown(why)) => checks.push(("clients", format!("unknown: {why}"))),
         Some(Fact::Known(activity)) => checks.extend([
-            ("statements", "no long write or DDL, no LOCK TABLES".to_owned()),
-            ("transactions", list(&activity.transactions, "will be rolled back: ", "no long one")),
+            (
+                "statements",
+                "no long write or DDL, no LOCK TABLES".to_owned(),
+            ),
+            (
+                "transactions",
+                list(
+                    &activity.transactions,
+                    "will be rolled back: ",
+                    "no long one",
+                ),
+            ),
             (
                 "backup",
                 match &activity.backups_unknown {
                     Some(why) if activity.backups.is_empty() => format!("unknown: {why}"),
-                    _ => list(&activity.backups, "may fail or block the switchover: ", "none is running"),
+                    _ => list(
+                        &activity.backups,
+                        "may fail or block the switchover: ",
+                        "none is running",
+                    ),
                 },
             ),
             ("events", list(&activity.events, "", "none")),
@@ -89,15 +136,30 @@ fn of_primary(primary: &Server, activity: Option<&Fact<Activity>>) -> Checks {
 
 fn of_replica(seen: &Snapshot, ordinal: Ordinal, replica: &Server, primary: Ordinal) -> Checks {
     let channel = upstream(seen, ordinal);
-    let received =
-        channel.filter(|channel| channel.uses_gtid).map(|channel| format!("received {}, ", position(&channel.gtid_io_pos)));
+    let received = channel
+        .filter(|channel| channel.uses_gtid)
+        .map(|channel| format!("received {}, ", position(&channel.gtid_io_pos)));
     let errant = match server(seen, primary) {
         Some(primary) => list(&replica.errant(primary), "", "none"),
-        None => list(own_writes(seen, ordinal).as_slice(), "", "none that the replicas show"),
+        None => list(
+            own_writes(seen, ordinal).as_slice(),
+            "",
+            "none that the replicas show",
+        ),
     };
     vec![
-        ("replication", channel.map_or_else(|| "has no single source in the cluster".to_owned(), threads)),
-        ("GTID", format!("{}applied {}", received.unwrap_or_default(), position(&replica.gtid.slave_pos))),
+        (
+            "replication",
+            channel.map_or_else(|| "has no single source in the cluster".to_owned(), threads),
+        ),
+        (
+            "GTID",
+            format!(
+                "{}applied {}",
+                received.unwrap_or_default(),
+                position(&replica.gtid.slave_pos)
+            ),
+        ),
         ("errant GTIDs", errant),
         ("binary log", binary_log(replica)),
         ("semi-sync", semi_sync(replica)),
@@ -106,14 +168,23 @@ fn of_replica(seen: &Snapshot, ordinal: Ordinal, replica: &Server, primary: Ordi
 
 fn threads(channel: &Channel) -> String {
     let sql = if channel.sql_running { "Yes" } else { "No" };
-    let lag = channel.lag_seconds.map_or_else(|| "lag unknown".to_owned(), |lag| format!("lag {lag} s"));
-    format!("IO {:?}, SQL {sql}, {lag}, delay {} s{}", channel.io, channel.delay_seconds, channel.because())
+    let lag = channel
+        .lag_seconds
+        .map_or_else(|| "lag unknown".to_owned(), |lag| format!("lag {lag} s"));
+    format!(
+        "IO {:?}, SQL {sql}, {lag}, delay {} s{}",
+        channel.io,
+        channel.delay_seconds,
+        channel.because()
+    )
 }
 
 fn binary_log(server: &Server) -> String {
     match &server.binlog.start {
         _ if !server.binlog.enabled => "off".to_owned(),
-        _ if !server.binlog.logs_replicated => "only its own writes (log_slave_updates is OFF)".to_owned(),
+        _ if !server.binlog.logs_replicated => {
+            "only its own writes (log_slave_updates is OFF)".to_owned()
+        }
         Some(Fact::Known(start)) => start.to_string(),
         Some(Fact::Unknown(why)) => format!("on; its start is unknown: {why}"),
         None => "on".to_owned(),
@@ -132,22 +203,41 @@ fn semi_sync(server: &Server) -> String {
 
 fn location(seen: &Snapshot, ordinal: Ordinal) -> String {
     let member = seen.members.get(&ordinal);
-    let Some(name) = member.and_then(|member| member.pod.as_ref()?.node.as_ref()) else { return "on no node".to_owned() };
+    let Some(name) = member.and_then(|member| member.pod.as_ref()?.node.as_ref()) else {
+        return "on no node".to_owned();
+    };
     let zone = match seen.objects.nodes.known() {
-        Ok(nodes) => nodes.iter().find(|node| node.name == *name).and_then(|node| Some(format!("zone {}", node.zone.as_ref()?))),
+        Ok(nodes) => nodes
+            .iter()
+            .find(|node| node.name == *name)
+            .and_then(|node| Some(format!("zone {}", node.zone.as_ref()?))),
         Err(_) => Some("zone unknown".to_owned()),
     };
-    let volume =
-        member.and_then(|member| member.files.known().ok()).map(|disk| format!("volume {}% full", disk.space.used_percent()));
-    [format!("node {name}")].into_iter().chain(zone).chain(volume).collect::<Vec<_>>().join(", ")
+    let volume = member
+        .and_then(|member| member.files.known().ok())
+        .map(|disk| format!("volume {}% full", disk.space.used_percent()));
+    [format!("node {name}")]
+        .into_iter()
+        .chain(zone)
+        .chain(volume)
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 fn position(gtids: &GtidList) -> String {
-    if gtids.is_empty() { "nothing".to_owned() } else { gtids.to_string() }
+    if gtids.is_empty() {
+        "nothing".to_owned()
+    } else {
+        gtids.to_string()
+    }
 }
 
 fn list(entries: &[impl ToString], lead: &str, empty: &str) -> String {
-    let shown: Vec<String> = entries.iter().take(SHOWN).map(ToString::to_string).collect();
+    let shown: Vec<String> = entries
+        .iter()
+        .take(SHOWN)
+        .map(ToString::to_string)
+        .collect();
     match entries.len() {
         0 => empty.to_owned(),
         1..=SHOWN => format!("{lead}{}", shown.join(", ")),

@@ -6,7 +6,9 @@ use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::server;
 use crate::decide::operation::gates::wait;
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
-use crate::decide::operation::primary_move::{AWAITED, Following, cannot_attach, following, services};
+use crate::decide::operation::primary_move::{
+    AWAITED, Following, cannot_attach, following, services,
+};
 use crate::decide::rules::primary::STRAYED;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -22,17 +24,35 @@ struct Stray {
 }
 
 fn strays(seen: &Snapshot, primary: Ordinal) -> Vec<Stray> {
-    let Some(new) = server(seen, primary) else { return Vec::new() };
-    let others = seen.expected().map(|(ordinal, _)| ordinal).filter(|ordinal| *ordinal != primary);
+    let Some(new) = server(seen, primary) else {
+        return Vec::new();
+    };
+    let others = seen
+        .expected()
+        .map(|(ordinal, _)| ordinal)
+        .filter(|ordinal| *ordinal != primary);
     let apart = others.filter(|ordinal| !is_led(seen, *ordinal, primary));
     let stray = |ordinal: Ordinal| {
         let gtid = &server(seen, ordinal)?.gtid;
         // It receives nothing from the new primary, so its additional transactions are its own.
-        let errant = server(seen, ordinal)?.errant_against(new).into_iter().next();
-        let own = errant.map(|errant| format!("has transactions that {} lacks ({errant})", seen.pod_name(primary)));
+        let errant = server(seen, ordinal)?
+            .errant_against(new)
+            .into_iter()
+            .next();
+        let own = errant.map(|errant| {
+            format!(
+                "has transactions that {} lacks ({errant})",
+                seen.pod_name(primary)
+            )
+        });
         let tells = !gtid.binlog_pos.is_empty() || !gtid.slave_pos.is_empty();
-        let own = own.or_else(|| (!tells).then(|| "has no GTID position, so what its data holds is not known".to_owned()));
-        Some(Stray { ordinal, own: own.or_else(|| cannot_attach(seen, ordinal, primary)) })
+        let own = own.or_else(|| {
+            (!tells).then(|| "has no GTID position, so what its data holds is not known".to_owned())
+        });
+        Some(Stray {
+            ordinal,
+            own: own.or_else(|| cannot_attach(seen, ordinal, primary)),
+        })
     };
     apart.filter_map(stray).collect()
 }
@@ -49,25 +69,50 @@ pub fn begin(seen: &Snapshot, primary: Ordinal) -> Result<Beginning<Switchover>,
     let (name, pod) = (&seen.target.name, seen.pod_name(primary));
     let strays = strays(seen, primary);
     let Some(first) = strays.first() else {
-        return Ok(Beginning::Nothing(format!("{pod} is the primary of {name} already")));
+        return Ok(Beginning::Nothing(format!(
+            "{pod} is the primary of {name} already"
+        )));
     };
     let diverged: Vec<&Stray> = strays.iter().filter(|stray| stray.own.is_some()).collect();
     if !diverged.is_empty() {
-        let pods: Vec<String> = diverged.iter().map(|stray| seen.pod_name(stray.ordinal)).collect();
-        let because = diverged.iter().zip(&pods).filter_map(|(stray, pod)| Some(format!("{pod} {}", stray.own.as_ref()?)));
-        let refusal = Refusal::new(&STRAYED, format!("{} cannot replicate from {pod}", pods.join(" and "))).because(because);
-        return Ok(Beginning::Refuse(pods.iter().fold(refusal, |refusal, pod| refusal.plugin(&format!("rebuild {pod}")))));
+        let pods: Vec<String> = diverged
+            .iter()
+            .map(|stray| seen.pod_name(stray.ordinal))
+            .collect();
+        let because = diverged
+            .iter()
+            .zip(&pods)
+            .filter_map(|(stray, pod)| Some(format!("{pod} {}", stray.own.as_ref()?)));
+        let refusal = Refusal::new(
+            &STRAYED,
+            format!("{} cannot replicate from {pod}", pods.join(" and ")),
+        )
+        .because(because);
+        return Ok(Beginning::Refuse(
+            pods.iter().fold(refusal, |refusal, pod| {
+                refusal.plugin(&format!("rebuild {pod}"))
+            }),
+        ));
     }
-    Ok(Beginning::of(seen, Switchover::new(first.ordinal, primary, SwitchoverMethod::Strays)))
+    Ok(Beginning::of(
+        seen,
+        Switchover::new(first.ordinal, primary, SwitchoverMethod::Strays),
+    ))
 }
 
 pub fn decide(seen: &Snapshot, primary: Ordinal) -> Decision {
     if server(seen, primary).is_none() {
-        return wait(format!("{} does not respond", seen.pod_name(primary)), AWAITED);
+        return wait(
+            format!("{} does not respond", seen.pod_name(primary)),
+            AWAITED,
+        );
     }
     match steps(seen, primary, &[]) {
         Err(why) => wait(why, AWAITED),
-        Ok(steps) if !steps.is_empty() => Decision::Go(Plan { steps, ..Plan::default() }),
+        Ok(steps) if !steps.is_empty() => Decision::Go(Plan {
+            steps,
+            ..Plan::default()
+        }),
         Ok(_) => arrived(seen, primary).map_or_else(|why| wait(why, AWAITED), |()| Decision::Done),
     }
 }
@@ -77,7 +122,10 @@ pub fn decide(seen: &Snapshot, primary: Ordinal) -> Decision {
 /// # Errors
 /// Which one does not, in words that follow "waiting: ".
 pub fn arrived(seen: &Snapshot, primary: Ordinal) -> Result<(), String> {
-    let others = seen.expected().map(|(ordinal, _)| ordinal).filter(|ordinal| *ordinal != primary);
+    let others = seen
+        .expected()
+        .map(|(ordinal, _)| ordinal)
+        .filter(|ordinal| *ordinal != primary);
     let mut waits = others.filter_map(|ordinal| match following(seen, ordinal, primary) {
         Following::Waits(why) => Some(why),
         Following::Yes | Following::No => None,
@@ -89,13 +137,30 @@ pub fn arrived(seen: &Snapshot, primary: Ordinal) -> Result<(), String> {
 ///
 /// # Errors
 /// The Services are not known.
-pub fn steps(seen: &Snapshot, primary: Ordinal, detached: &[(Ordinal, String)]) -> Result<Vec<Step>, String> {
+pub fn steps(
+    seen: &Snapshot,
+    primary: Ordinal,
+    detached: &[(Ordinal, String)],
+) -> Result<Vec<Step>, String> {
     let mut strays = strays(seen, primary);
-    strays.retain(|stray| detached.iter().all(|(ordinal, _)| *ordinal != stray.ordinal));
-    let writable = strays.iter().filter(|stray| server(seen, stray.ordinal).is_some_and(|server| !server.read_only));
-    let mut steps: Vec<Step> = writable.map(|stray| make_read_only(seen, stray.ordinal, primary)).collect();
-    let follows: Vec<Ordinal> = strays.iter().filter(|stray| stray.own.is_none()).map(|stray| stray.ordinal).collect();
-    let mut leading = services(seen).map_err(|why| format!("the Services could not be read: {why}"))?;
+    strays.retain(|stray| {
+        detached
+            .iter()
+            .all(|(ordinal, _)| *ordinal != stray.ordinal)
+    });
+    let writable = strays
+        .iter()
+        .filter(|stray| server(seen, stray.ordinal).is_some_and(|server| !server.read_only));
+    let mut steps: Vec<Step> = writable
+        .map(|stray| make_read_only(seen, stray.ordinal, primary))
+        .collect();
+    let follows: Vec<Ordinal> = strays
+        .iter()
+        .filter(|stray| stray.own.is_none())
+        .map(|stray| stray.ordinal)
+        .collect();
+    let mut leading =
+        services(seen).map_err(|why| format!("the Services could not be read: {why}"))?;
     let primary_move = |from: Ordinal, services: Vec<String>| PrimaryMove {
         promoting: true,
         ..PrimaryMove::new(from, primary).moving(seen, services)
@@ -104,12 +169,18 @@ pub fn steps(seen: &Snapshot, primary: Ordinal, detached: &[(Ordinal, String)]) 
         steps.push(primary_move(*first, Vec::new()).follow(seen, follows.clone()));
     }
     for Stray { ordinal, .. } in strays {
-        steps.extend(primary_move(ordinal, leading.remove(&ordinal).unwrap_or_default()).lead(seen)?);
+        steps.extend(
+            primary_move(ordinal, leading.remove(&ordinal).unwrap_or_default()).lead(seen)?,
+        );
     }
     Ok(steps)
 }
 
 fn make_read_only(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Step {
     let (pod, primary) = (seen.pod_name(ordinal), seen.pod_name(primary));
-    Step::new(format!("close {pod}"), format!("make {pod} read-only: {primary} is the primary"), Action::MakeReadOnly { ordinal })
+    Step::new(
+        format!("close {pod}"),
+        format!("make {pod} read-only: {primary} is the primary"),
+        Action::MakeReadOnly { ordinal },
+    )
 }

@@ -23,7 +23,10 @@ use crate::model::snapshot::Snapshot;
 use crate::model::testing::{disk, healthy_galera};
 
 const HISTORY: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
-const BOOTSTRAP_NODE: BootstrapNode = BootstrapNode { ordinal: Ordinal(2), state_uuid: HISTORY };
+const BOOTSTRAP_NODE: BootstrapNode = BootstrapNode {
+    ordinal: Ordinal(2),
+    state_uuid: HISTORY,
+};
 
 /// All shut down gracefully, db-2 ahead of the others. `alone`: the member with `safe_to_bootstrap: 1`.
 fn outage(seqnos: [u64; 3], alone: usize) -> (Snapshot, Memo) {
@@ -31,9 +34,18 @@ fn outage(seqnos: [u64; 3], alone: usize) -> (Snapshot, Memo) {
     let mut memo = Memo::new(&seen);
     let files = (0..3).zip(seqnos).map(|(ordinal, seqno)| {
         let safe_to_bootstrap = Some(ordinal as usize == alone);
-        let state = Grastate { version: None, uuid: HISTORY, seqno: Some(seqno), safe_to_bootstrap };
-        let files =
-            Disk { grastate: StateFile::Parsed(state), gvwstate: StateFile::Absent, process: ServerProcess::None, ..disk(None) };
+        let state = Grastate {
+            version: None,
+            uuid: HISTORY,
+            seqno: Some(seqno),
+            safe_to_bootstrap,
+        };
+        let files = Disk {
+            grastate: StateFile::Parsed(state),
+            gvwstate: StateFile::Absent,
+            process: ServerProcess::None,
+            ..disk(None)
+        };
         (Ordinal(ordinal), files)
     });
     memo.recovery.files = files.collect::<BTreeMap<_, _>>();
@@ -54,11 +66,24 @@ fn plan(seen: &Snapshot, memo: &Memo) -> Plan {
 /// What a new operation knows that begins with the current files.
 fn read_anew(seen: &Snapshot, memo: &mut Memo, seqnos: [u64; 3]) {
     memo.bootstrap_node = None;
-    memo.recovery = Recovery { files: memo.recovery.files.clone(), ..Recovery::default() };
+    memo.recovery = Recovery {
+        files: memo.recovery.files.clone(),
+        ..Recovery::default()
+    };
     if let Action::Recover { datadirs } = &plan(seen, memo).steps[0].act {
         let told = datadirs.keys().map(|ordinal| {
-            let position = Position { uuid: HISTORY, seqno: Some(seqnos[ordinal.0 as usize]), gtid: None };
-            (*ordinal, Recovered { by: RecoveredBy::Helper, position: Fact::Known(position) })
+            let position = Position {
+                uuid: HISTORY,
+                seqno: Some(seqnos[ordinal.0 as usize]),
+                gtid: None,
+            };
+            (
+                *ordinal,
+                Recovered {
+                    by: RecoveredBy::Helper,
+                    position: Fact::Known(position),
+                },
+            )
         });
         memo.recovery.positions = told.collect();
     }
@@ -74,10 +99,15 @@ fn members_that_may_have_been_with_it_are_remembered_between_two_writes() {
                 if dies {
                     read_anew(&seen, &mut memo, seqnos);
                 }
-                let next = plan(&seen, &memo).steps.into_iter().find_map(|step| match step.act {
-                    Action::Write { ordinal, change, .. } => Some((ordinal, change.after.unwrap())),
-                    _ => None,
-                });
+                let next = plan(&seen, &memo)
+                    .steps
+                    .into_iter()
+                    .find_map(|step| match step.act {
+                        Action::Write {
+                            ordinal, change, ..
+                        } => Some((ordinal, change.after.unwrap())),
+                        _ => None,
+                    });
                 let Some((ordinal, after)) = next else { break };
                 written.push((ordinal.0, after.uuid));
                 memo.recovery.files.get_mut(&ordinal).unwrap().grastate = StateFile::Parsed(after);
@@ -85,7 +115,11 @@ fn members_that_may_have_been_with_it_are_remembered_between_two_writes() {
             let last = u32::try_from(alone).unwrap();
             assert_eq!(written.last(), Some(&(last, Uuid::nil())), "{written:?}");
             written.sort_unstable();
-            assert_eq!(written, [(0, Uuid::nil()), (1, Uuid::nil()), (2, HISTORY)], "died: {dies}");
+            assert_eq!(
+                written,
+                [(0, Uuid::nil()), (1, Uuid::nil()), (2, HISTORY)],
+                "died: {dies}"
+            );
         }
     }
 }

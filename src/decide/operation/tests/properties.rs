@@ -33,7 +33,12 @@ enum RunEnd {
 }
 
 /// As `carry_out` does it, on the small cluster. `ticks`: how much happens between two checks.
-fn carry_out(small: &mut Small, operation: &mut Operation, ticks: &[usize], cut: Option<(usize, Cut)>) -> RunEnd {
+fn carry_out(
+    small: &mut Small,
+    operation: &mut Operation,
+    ticks: &[usize],
+    cut: Option<(usize, Cut)>,
+) -> RunEnd {
     let mut steps = 0;
     for turn in 0..400 {
         (0..ticks[turn % ticks.len()]).for_each(|_| small.tick());
@@ -50,13 +55,19 @@ fn carry_out(small: &mut Small, operation: &mut Operation, ticks: &[usize], cut:
             Decision::Refuse(refusal) => return RunEnd::Refused(refusal),
             Decision::Go(plan) => plan,
         };
-        assert!(operation.aborting || plan.is_within(&operation.plan), "{plan:?}");
+        assert!(
+            operation.aborting || plan.is_within(&operation.plan),
+            "{plan:?}"
+        );
         let dies = |at| cut == Some((steps, at));
         if dies(Cut::Begin) {
             return RunEnd::Dead;
         }
         let step = &plan.steps[0];
-        assert!(small.leaves() == 0 || step.act.range().is_none(), "another one is still leaving: {plan:?}");
+        assert!(
+            small.leaves() == 0 || step.act.range().is_none(),
+            "another one is still leaving: {plan:?}"
+        );
         operation.begin(step, noon());
         if dies(Cut::Act) {
             return RunEnd::Dead;
@@ -75,7 +86,10 @@ fn carry_out(small: &mut Small, operation: &mut Operation, ticks: &[usize], cut:
             operation.memo.trial = Some(TrialResult::Reached);
         }
         operation.memo.recorded |= matches!(step.act, Action::Record { .. } | Action::Forget);
-        assert!(before.len() > 1 || !matches!(step.act, Action::EndBootstrap { .. }), "the only member is stopped");
+        assert!(
+            before.len() > 1 || !matches!(step.act, Action::EndBootstrap { .. }),
+            "the only member is stopped"
+        );
         steps += 1;
     }
     panic!("it does not end: {operation:?}");
@@ -84,11 +98,18 @@ fn carry_out(small: &mut Small, operation: &mut Operation, ticks: &[usize], cut:
 fn begun(goal: Goal, small: &Small, stopped: Option<&Stopped>) -> Operation {
     let seen = small.snapshot();
     let new = match plainly(goal).begin(&seen, &UNMANAGED, stopped) {
-        Ok(Beginning::Begin(memo, task)) => New { goal, memo: *memo, task },
+        Ok(Beginning::Begin(memo, task)) => New {
+            goal,
+            memo: *memo,
+            task,
+        },
         other => panic!("{other:?}"),
     };
     match new.next(&seen) {
-        Ok(Decision::Go(plan)) => Operation { plan, ..new.operation() },
+        Ok(Decision::Go(plan)) => Operation {
+            plan,
+            ..new.operation()
+        },
         other => panic!("{other:?}"),
     }
 }

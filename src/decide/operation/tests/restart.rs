@@ -15,8 +15,13 @@ fn restarted(mut seen: Snapshot, ordinal: u32) -> Result<New, Result<Refusal, St
     seen.members.get_mut(&Ordinal(ordinal)).unwrap().server = Fact::Unknown(why);
     let beginning = begun(&Intent::Restart(Some(Ordinal(ordinal))), &seen);
     if let Ok(new) = &beginning {
-        let Ok(Decision::Go(plan)) = new.next(&seen) else { panic!("no plan") };
-        assert!(matches!(&plan.steps[0].act, Action::DeletePods { ordinals } if *ordinals == [Ordinal(ordinal)]), "{plan:?}");
+        let Ok(Decision::Go(plan)) = new.next(&seen) else {
+            panic!("no plan")
+        };
+        assert!(
+            matches!(&plan.steps[0].act, Action::DeletePods { ordinals } if *ordinals == [Ordinal(ordinal)]),
+            "{plan:?}"
+        );
     }
     beginning
 }
@@ -24,8 +29,12 @@ fn restarted(mut seen: Snapshot, ordinal: u32) -> Result<New, Result<Refusal, St
 #[test]
 fn the_pod_of_a_dead_server_is_made_anew() {
     // In the last case the primary is down, so its replicas cannot be in sync.
-    let cases: [(fn() -> Snapshot, u32); 4] =
-        [(single, 0), (without_second, 1), (healthy_replication, 2), (healthy_replication, 0)];
+    let cases: [(fn() -> Snapshot, u32); 4] = [
+        (single, 0),
+        (without_second, 1),
+        (healthy_replication, 2),
+        (healthy_replication, 0),
+    ];
     for (base, ordinal) in cases {
         if let Err(Ok(refusal)) = restarted(base(), ordinal) {
             panic!("db-{ordinal}: {refusal:?}");
@@ -37,7 +46,9 @@ fn the_pod_of_a_dead_server_is_made_anew() {
 fn without_second() -> Snapshot {
     let mut seen = healthy_galera();
     for ordinal in [0, 2] {
-        galera_of(&mut seen, ordinal).view.retain(|row| row.name != "db-1");
+        galera_of(&mut seen, ordinal)
+            .view
+            .retain(|row| row.name != "db-1");
     }
     seen
 }
@@ -47,8 +58,7 @@ fn of_two_members_none_that_would_be_killed_is_restarted() {
     let mut seen = healthy_galera();
     seen.objects.stateful_set.replicas = 2;
     files_of(&mut seen, 0).killed_at_stop = true;
-    let refused =
-        |seen: &Snapshot| matches!(begun(&Intent::Restart(None), seen), Err(Ok(refusal)) if refusal.rule.code == "MDB765");
+    let refused = |seen: &Snapshot| matches!(begun(&Intent::Restart(None), seen), Err(Ok(refusal)) if refusal.rule.code == "MDB765");
     assert!(refused(&seen));
     // The hook may shut the server down.
     seen.objects.stateful_set.layout.pre_stop = true;
@@ -61,8 +71,17 @@ fn a_restarted_member_that_bootstraps_its_own_cluster_ends_it() {
     let healthy = healthy_galera();
     let restart = new(&Intent::Restart(None), &healthy);
     let mut apart = split_brain();
-    apart.members.get_mut(&Ordinal(2)).unwrap().pod.as_mut().unwrap().uid = "another".to_owned();
-    galera_of(&mut apart, 2).view.retain(|row| row.name == "db-2");
+    apart
+        .members
+        .get_mut(&Ordinal(2))
+        .unwrap()
+        .pod
+        .as_mut()
+        .unwrap()
+        .uid = "another".to_owned();
+    galera_of(&mut apart, 2)
+        .view
+        .retain(|row| row.name == "db-2");
     match restart.next(&apart) {
         Ok(Decision::Refuse(refusal)) => assert_eq!(refusal.rule.code, "MDB766", "{refusal:?}"),
         other => panic!("{other:?}"),

@@ -17,10 +17,13 @@ const JOURNALS: [&str; 7] = [
 fn lost(old: &Value, new: &Value, path: &str) -> Option<String> {
     match (old, new) {
         (Value::Null, _) => None,
-        (Value::Object(old), new) => old.iter().find_map(|(key, value)| lost(value, &new[key], &format!("{path}.{key}"))),
-        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
-            old.iter().zip(new).find_map(|(old, new)| lost(old, new, path))
-        }
+        (Value::Object(old), new) => old
+            .iter()
+            .find_map(|(key, value)| lost(value, &new[key], &format!("{path}.{key}"))),
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => old
+            .iter()
+            .zip(new)
+            .find_map(|(old, new)| lost(old, new, path)),
         _ => (old != new).then(|| format!("{path}: {old}, now {new}")),
     }
 }
@@ -32,6 +35,9 @@ fn what_a_release_stored_is_stored_again_whole() {
         let map: Value = serde_json::from_str(journal).unwrap();
         let old: Value = serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap();
         let operation: Operation = serde_json::from_value(restored(old.clone())).unwrap();
-        assert_eq!(lost(&old, &stored(serde_json::to_value(operation).unwrap()), ""), None);
+        assert_eq!(
+            lost(&old, &stored(serde_json::to_value(operation).unwrap()), ""),
+            None
+        );
     }
 }

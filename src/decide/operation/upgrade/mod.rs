@@ -86,8 +86,14 @@ impl Upgrade {
 
     /// Whether a replaced pod must not return to its old image (safety D4). If the version is unknown, it must not.
     fn is_for_good(&self) -> bool {
-        let Some(version) = self.version() else { return true };
-        self.from.image == self.to.image || self.before.values().any(|before| before.series() != version.series())
+        let Some(version) = self.version() else {
+            return true;
+        };
+        self.from.image == self.to.image
+            || self
+                .before
+                .values()
+                .any(|before| before.series() != version.series())
     }
 }
 
@@ -104,9 +110,18 @@ pub struct UpgradeRequest {
 
 impl UpgradeRequest {
     pub(super) fn flags(&self) -> String {
-        let image = self.image.as_ref().map_or_else(String::new, |image| format!(" --image {image}"));
-        let partition = self.partition.map_or_else(String::new, |partition| format!(" --partition {partition}"));
-        let skips = if self.skips_lts { " --allow-lts-skip" } else { "" };
+        let image = self
+            .image
+            .as_ref()
+            .map_or_else(String::new, |image| format!(" --image {image}"));
+        let partition = self
+            .partition
+            .map_or_else(String::new, |partition| format!(" --partition {partition}"));
+        let skips = if self.skips_lts {
+            " --allow-lts-skip"
+        } else {
+            ""
+        };
         format!("{image}{partition}{skips}")
     }
 }
@@ -124,8 +139,15 @@ pub(super) fn begin(asked: &UpgradeRequest, seen: &Snapshot) -> Result<Beginning
     let first = Ordinal(set.start + to.partition);
     let open = due(seen, &to);
     if from.image == to.image && open.is_empty() && from.partition <= to.partition {
-        let whom = if to.partition == 0 { "every pod".to_owned() } else { format!("every pod from {} up", seen.pod_name(first)) };
-        return Ok(Beginning::Nothing(format!("{whom} of {} runs {} already", set.name, to.image)));
+        let whom = if to.partition == 0 {
+            "every pod".to_owned()
+        } else {
+            format!("every pod from {} up", seen.pod_name(first))
+        };
+        return Ok(Beginning::Nothing(format!(
+            "{whom} of {} runs {} already",
+            set.name, to.image
+        )));
     }
     let broken = unstarted(seen, &open);
     let formation = match Formation::of(seen, "upgrade", &broken)? {
@@ -134,8 +156,10 @@ pub(super) fn begin(asked: &UpgradeRequest, seen: &Snapshot) -> Result<Beginning
     };
     if let Err(why) = formation.whole(seen, &broken) {
         let summary = format!("{} is not healthy, so no pod of it is replaced", set.name);
-        let refusal =
-            Refusal::new(&rules::NOT_SETTLED, summary).may_pass().because([why]).plugin(&format!("status {}", set.name));
+        let refusal = Refusal::new(&rules::NOT_SETTLED, summary)
+            .may_pass()
+            .because([why])
+            .plugin(&format!("status {}", set.name));
         return Ok(Beginning::Refuse(refusal));
     }
     if let Some(refusal) = pods::misplaced(seen, &formation, &open, &broken, &to) {
@@ -144,7 +168,10 @@ pub(super) fn begin(asked: &UpgradeRequest, seen: &Snapshot) -> Result<Beginning
     if let Some(refusal) = pods::unwell(seen).filter(|_| broken.is_empty()) {
         return Ok(Beginning::Refuse(refusal));
     }
-    let before = seen.expected().filter_map(|(ordinal, _)| Some((ordinal, server(seen, ordinal)?.version.clone()))).collect();
+    let before = seen
+        .expected()
+        .filter_map(|(ordinal, _)| Some((ordinal, server(seen, ordinal)?.version.clone())))
+        .collect();
     let upgrade = Upgrade {
         rollouts: vec![from.clone()],
         strategy: from.strategy.clone(),
@@ -177,24 +204,45 @@ fn wanted(asked: &UpgradeRequest, seen: &Snapshot, from: &Rollout) -> Result<Rol
         None => {
             let summary = format!("no rollout of {name} is unfinished, so --image is required");
             return Err(Refusal::new(&rules::UNSAID, summary)
-                .because([format!("image of the pod template, and of every pod: {}", from.image)])
+                .because([format!(
+                    "image of the pod template, and of every pod: {}",
+                    from.image
+                )])
                 .plugin(&format!("upgrade {name} --image IMAGE")));
         }
     };
     if image.is_empty() || image.contains(char::is_whitespace) {
         let summary = format!("`{image}` is not a valid image name");
-        return Err(Refusal::new(&rules::UNSAID, summary).plugin(&format!("upgrade {name} --image IMAGE")));
+        return Err(
+            Refusal::new(&rules::UNSAID, summary).plugin(&format!("upgrade {name} --image IMAGE"))
+        );
     }
     let lowest = asked.partition.unwrap_or(set.start);
     if !set.wants(Ordinal(lowest)) {
-        let range = format!("{} to {}", set.start, (set.start + set.replicas).saturating_sub(1));
-        let summary = format!("no pod of {name} has the ordinal {lowest}: --partition names the lowest one that gets the image");
-        return Err(Refusal::new(&rules::UNSAID, summary).because([format!("ordinals of {name}: {range}")]));
+        let range = format!(
+            "{} to {}",
+            set.start,
+            (set.start + set.replicas).saturating_sub(1)
+        );
+        let summary = format!(
+            "no pod of {name} has the ordinal {lowest}: --partition names the lowest one that gets the image"
+        );
+        return Err(
+            Refusal::new(&rules::UNSAID, summary).because([format!("ordinals of {name}: {range}")])
+        );
     }
     let partition = lowest - set.start;
     // The operator gets back its own update strategy only when no pod has to be held back.
-    let strategy = if partition == 0 { from.strategy.clone() } else { from.held_at(0).strategy };
-    Ok(Rollout { image, partition, strategy })
+    let strategy = if partition == 0 {
+        from.strategy.clone()
+    } else {
+        from.held_at(0).strategy
+    };
+    Ok(Rollout {
+        image,
+        partition,
+        strategy,
+    })
 }
 
 impl Procedure for Upgrade {
@@ -203,10 +251,17 @@ impl Procedure for Upgrade {
     }
 
     fn summary(&self, seen: &Snapshot, _stopped: Option<&Stopped>) -> Completion {
-        let (completion, set) = (Completion::new(told(seen, self)), &seen.objects.stateful_set);
+        let (completion, set) = (
+            Completion::new(told(seen, self)),
+            &seen.objects.stateful_set,
+        );
         match self.to.partition.checked_sub(1) {
             None => completion,
-            Some(below) => completion.plugin(&format!("upgrade {} --partition {}", set.name, set.start + below)),
+            Some(below) => completion.plugin(&format!(
+                "upgrade {} --partition {}",
+                set.name,
+                set.start + below
+            )),
         }
     }
 
@@ -228,9 +283,17 @@ impl Procedure for Upgrade {
 
     fn settled(&self, seen: &Snapshot, _memo: &Memo, _begun: &[Begun]) -> Option<Step> {
         let (from, to) = settled_at(seen, self)?;
-        let say = "set the partition back, so that pods that were not replaced are not replaced later";
+        let say =
+            "set the partition back, so that pods that were not replaced are not replaced later";
         let revision = self.revision.clone();
-        Some(Step::new(format!("settle at partition {}", to.partition), say, Action::Rollout { from, to, revision }).reverting())
+        Some(
+            Step::new(
+                format!("settle at partition {}", to.partition),
+                say,
+                Action::Rollout { from, to, revision },
+            )
+            .reverting(),
+        )
     }
 
     fn primary_move(&self) -> Option<&PrimaryMove> {
@@ -248,7 +311,9 @@ impl Procedure for Upgrade {
     fn begins(&mut self, step: &Step, _at: Timestamp) {
         match &step.act {
             Action::Promote { ordinal, .. } => {
-                self.primary_move.iter_mut().for_each(|primary_move| primary_move.begins_to_promote(*ordinal));
+                self.primary_move
+                    .iter_mut()
+                    .for_each(|primary_move| primary_move.begins_to_promote(*ordinal));
             }
             Action::Rollout { from, to, revision } => {
                 self.rollouts = vec![from.clone(), to.clone()];
@@ -262,11 +327,23 @@ impl Procedure for Upgrade {
         match act {
             Action::Rollout { to, .. } => self.rollouts = vec![to.clone()],
             Action::Try { .. } => self.tried.clone_from(&learned.tried),
-            Action::BeginPrimaryMove { primary_move } => self.primary_move = Some(primary_move.clone()),
-            Action::MovePrimary { to: primary } => self.formation = Formation::Replication { primary: *primary, writable: true },
-            Action::FinishPrimaryMove { ordinal: primary, .. } => {
+            Action::BeginPrimaryMove { primary_move } => {
+                self.primary_move = Some(primary_move.clone())
+            }
+            Action::MovePrimary { to: primary } => {
+                self.formation = Formation::Replication {
+                    primary: *primary,
+                    writable: true,
+                }
+            }
+            Action::FinishPrimaryMove {
+                ordinal: primary, ..
+            } => {
                 self.primary_move = None;
-                self.formation = Formation::Replication { primary: *primary, writable: true };
+                self.formation = Formation::Replication {
+                    primary: *primary,
+                    writable: true,
+                };
             }
             Action::Convert { ordinal } => drop(self.converted.insert(*ordinal)),
             _ => {}
@@ -275,7 +352,9 @@ impl Procedure for Upgrade {
 
     /// An image that another client has set is not adopted.
     fn adopts(&mut self, seen: &Snapshot, _begun: &[Begun]) -> bool {
-        if let Some(now) = Rollout::of(seen).filter(|now| now.image == self.to.image || now.image == self.from.image) {
+        if let Some(now) = Rollout::of(seen)
+            .filter(|now| now.image == self.to.image || now.image == self.from.image)
+        {
             if !self.rollouts.contains(&now) {
                 self.rollouts = vec![now];
             }
@@ -305,15 +384,31 @@ fn decide(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result<Decision, W
         steps.push(Step::new(
             "try the image",
             say,
-            Action::Try { image: upgrade.to.image.clone(), provider: pods::provider(seen) },
+            Action::Try {
+                image: upgrade.to.image.clone(),
+                provider: pods::provider(seen),
+            },
         ));
     }
-    let restarted: BTreeSet<Ordinal> = upgrade.replaces.iter().copied().filter(|ordinal| !open.contains(ordinal)).collect();
+    let restarted: BTreeSet<Ordinal> = upgrade
+        .replaces
+        .iter()
+        .copied()
+        .filter(|ordinal| !open.contains(ordinal))
+        .collect();
     if let Some(refusal) = bootstrapped_apart(seen, |ordinal| restarted.contains(ordinal)) {
         return Ok(Decision::Refuse(refusal));
     }
     let primary_move = upgrade.primary_move.clone();
-    let way = UpgradePlanner { seen, upgrade, aim: &upgrade.to, open: open.clone(), restarted, forth: true, primary_move };
+    let way = UpgradePlanner {
+        seen,
+        upgrade,
+        aim: &upgrade.to,
+        open: open.clone(),
+        restarted,
+        forth: true,
+        primary_move,
+    };
     let decision = way.advance(steps);
     Ok(heeded(seen, memo, decision, &open))
 }
@@ -327,7 +422,12 @@ fn back(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade, begun: &[Begun]) -> Dec
     if let Some(primary_move) = &upgrade.primary_move {
         match primary_move.taken_back(seen, begun) {
             Err(why) => return wait(why, AWAITED),
-            Ok(steps) if !steps.is_empty() => return Decision::Go(Plan { steps, ..Plan::default() }),
+            Ok(steps) if !steps.is_empty() => {
+                return Decision::Go(Plan {
+                    steps,
+                    ..Plan::default()
+                });
+            }
             Ok(_) => {}
         }
     }
@@ -349,10 +449,24 @@ fn back(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade, begun: &[Begun]) -> Dec
         return Decision::Done;
     }
     // Pods that still have the new image, and those that have the old one again.
-    let went_back = |ordinal: &Ordinal| begun.iter().any(|step| step.back && step.id == way::replaces(seen, *ordinal));
-    let restarted = set.wanted().filter(|ordinal| open.contains(ordinal) || went_back(ordinal)).collect();
-    let way =
-        UpgradePlanner { seen, upgrade, aim: &upgrade.from, open: open.clone(), restarted, forth: false, primary_move: None };
+    let went_back = |ordinal: &Ordinal| {
+        begun
+            .iter()
+            .any(|step| step.back && step.id == way::replaces(seen, *ordinal))
+    };
+    let restarted = set
+        .wanted()
+        .filter(|ordinal| open.contains(ordinal) || went_back(ordinal))
+        .collect();
+    let way = UpgradePlanner {
+        seen,
+        upgrade,
+        aim: &upgrade.from,
+        open: open.clone(),
+        restarted,
+        forth: false,
+        primary_move: None,
+    };
     let decision = way.advance(Vec::new());
     heeded(seen, memo, decision, &open)
 }
@@ -362,23 +476,44 @@ fn changed(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Option<Decision> 
     let set = &seen.objects.stateful_set;
     let refuse = |summary: String, was: String, is: String| {
         let refusal = Refusal::new(&rules::CHANGED_OUTSIDE, summary);
-        Some(Decision::Refuse(
-            refusal.because([format!("this operation wrote: {was}"), format!("the StatefulSet has now: {is}")]),
-        ))
+        Some(Decision::Refuse(refusal.because([
+            format!("this operation wrote: {was}"),
+            format!("the StatefulSet has now: {is}"),
+        ])))
     };
     let now = Range::of(set);
     if !memo.ranges.contains(&now) {
-        let summary = format!("another client scaled {} during this operation; nothing was overwritten", set.name);
-        return refuse(summary, format!("replicas {}", memo.range.replicas), format!("replicas {}", now.replicas));
+        let summary = format!(
+            "another client scaled {} during this operation; nothing was overwritten",
+            set.name
+        );
+        return refuse(
+            summary,
+            format!("replicas {}", memo.range.replicas),
+            format!("replicas {}", now.replicas),
+        );
     }
     let rollout = Rollout::of(seen);
-    if rollout.as_ref().is_none_or(|rollout| !upgrade.rollouts.contains(rollout)) {
+    if rollout
+        .as_ref()
+        .is_none_or(|rollout| !upgrade.rollouts.contains(rollout))
+    {
         let summary = format!(
             "another client changed the image or the partition of {} during this operation; nothing was overwritten",
             set.name
         );
-        let was = upgrade.rollouts.last().map_or_else(String::new, Rollout::told);
-        return refuse(summary, was, rollout.map_or_else(|| "update strategy OnDelete".to_owned(), |rollout| rollout.told()));
+        let was = upgrade
+            .rollouts
+            .last()
+            .map_or_else(String::new, Rollout::told);
+        return refuse(
+            summary,
+            was,
+            rollout.map_or_else(
+                || "update strategy OnDelete".to_owned(),
+                |rollout| rollout.told(),
+            ),
+        );
     }
     if let Some(why) = not_passed_on(seen) {
         return Some(wait(why, PASS));
@@ -386,12 +521,19 @@ fn changed(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Option<Decision> 
     if let Some(wait) = unobserved_change(seen) {
         return Some(wait);
     }
-    let revision = upgrade.revision.as_ref().filter(|revision| **revision != set.update_revision)?;
+    let revision = upgrade
+        .revision
+        .as_ref()
+        .filter(|revision| **revision != set.update_revision)?;
     let summary = format!(
         "another client changed the pod template of {} during this operation: restarted pods would get that change, too",
         set.name
     );
-    refuse(summary, format!("status.updateRevision {revision}"), format!("status.updateRevision {}", set.update_revision))
+    refuse(
+        summary,
+        format!("status.updateRevision {revision}"),
+        format!("status.updateRevision {}", set.update_revision),
+    )
 }
 
 /// The change after a timeout that holds back the pods that were not replaced yet: otherwise they might be replaced later, while no command
@@ -399,10 +541,16 @@ fn changed(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Option<Decision> 
 fn settled_at(seen: &Snapshot, upgrade: &Upgrade) -> Option<(Rollout, Rollout)> {
     let set = &seen.objects.stateful_set;
     let now = Rollout::of(seen).filter(|now| upgrade.rollouts.contains(now))?;
-    let replaced = set
-        .wanted()
-        .filter(|ordinal| seen.members.get(ordinal).is_none_or(|member| member.pod.is_none()) || is_new(seen, *ordinal));
-    let lowest = replaced.map(|ordinal| ordinal.0 - set.start).filter(|index| *index >= now.partition).min();
+    let replaced = set.wanted().filter(|ordinal| {
+        seen.members
+            .get(ordinal)
+            .is_none_or(|member| member.pod.is_none())
+            || is_new(seen, *ordinal)
+    });
+    let lowest = replaced
+        .map(|ordinal| ordinal.0 - set.start)
+        .filter(|index| *index >= now.partition)
+        .min();
     let to = now.held_at(lowest.unwrap_or(set.replicas));
     (to.partition > now.partition).then_some((now, to))
 }
@@ -428,5 +576,8 @@ pub fn told(seen: &Snapshot, upgrade: &Upgrade) -> String {
         .filter_map(|(ordinal, _)| Some(server(seen, ordinal)?.version.to_string()))
         .collect();
     let kept = kept.into_iter().collect::<Vec<_>>().join(", ");
-    format!("Every pod of {} from {first} up runs {image} ({versions}); those below stay as they are ({kept}).", set.name)
+    format!(
+        "Every pod of {} from {first} up runs {image} ({versions}); those below stay as they are ({kept}).",
+        set.name
+    )
 }

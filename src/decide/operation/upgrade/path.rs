@@ -26,13 +26,23 @@ pub fn refused(seen: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
         return Some(refusal);
     }
     if let Some(Tried::NoProvider(path)) = &upgrade.tried {
-        let summary = format!("{image} has no Galera library, so no member of {} could start with it", seen.target.name);
-        let because = [format!("wsrep_provider of the members: {path}"), format!("{path} in {image}: no such file")];
+        let summary = format!(
+            "{image} has no Galera library, so no member of {} could start with it",
+            seen.target.name
+        );
+        let because = [
+            format!("wsrep_provider of the members: {path}"),
+            format!("{path} in {image}: no such file"),
+        ];
         return Some(Refusal::new(&rules::NO_PROVIDER, summary).because(because));
     }
     let version = upgrade.version()?;
-    let reached = |ordinal: &Ordinal| ordinal.0 >= seen.objects.stateful_set.start + upgrade.to.partition;
-    let members = upgrade.before.iter().filter(|(ordinal, _)| reached(ordinal));
+    let reached =
+        |ordinal: &Ordinal| ordinal.0 >= seen.objects.stateful_set.start + upgrade.to.partition;
+    let members = upgrade
+        .before
+        .iter()
+        .filter(|(ordinal, _)| reached(ordinal));
     for (ordinal, before) in members.clone() {
         if version.series() != before.series() && version < *before {
             return Some(downgrade(seen, upgrade, &version, (*ordinal, before)));
@@ -41,12 +51,19 @@ pub fn refused(seen: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
     let (ordinal, before) = members.min_by(|(_, one), (_, other)| one.cmp(other))?;
     let skipped = Version::lts_between(before, &version);
     // Members of both versions run in one Galera cluster meanwhile. A single server or a replica may skip a series.
-    if skipped.is_empty() || upgrade.skips_lts || !matches!(upgrade.formation, Formation::Galera { .. }) {
+    if skipped.is_empty()
+        || upgrade.skips_lts
+        || !matches!(upgrade.formation, Formation::Galera { .. })
+    {
         return None;
     }
     let (name, pod) = (&seen.target.name, seen.pod_name(*ordinal));
     let lowest = seen.objects.stateful_set.start + upgrade.to.partition;
-    let partition = if upgrade.to.partition == 0 { String::new() } else { format!(" --partition {lowest}") };
+    let partition = if upgrade.to.partition == 0 {
+        String::new()
+    } else {
+        format!(" --partition {lowest}")
+    };
     let summary = format!(
         "{} to {} skips {}: a Galera cluster is upgraded from one long-term series to the next",
         before.series(),
@@ -55,18 +72,31 @@ pub fn refused(seen: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
     );
     Some(
         Refusal::new(&rules::VERSION_PATH, summary)
-            .because([format!("version of {pod}: {before}"), format!("version of {image}: {version}")])
-            .plugin(&format!("upgrade {name} --image {image}{partition} --allow-lts-skip")),
+            .because([
+                format!("version of {pod}: {before}"),
+                format!("version of {image}: {version}"),
+            ])
+            .plugin(&format!(
+                "upgrade {name} --image {image}{partition} --allow-lts-skip"
+            )),
     )
 }
 
 /// Other containers of the template with another tag of the server's image: they keep it, and their tools may not fit the server.
 pub fn left_behind(seen: &Snapshot, upgrade: &Upgrade) -> Option<String> {
     let layout = &seen.objects.stateful_set.layout;
-    let is_other =
-        |image: &String| *image != layout.image && *image != upgrade.to.image && repository(image) == repository(&layout.image);
-    let others = layout.other_images.iter().filter(|(_, image)| is_other(image) && upgrade.to.strategy.is_none());
-    let others: Vec<String> = others.map(|(name, image)| format!("{name} ({image})")).collect();
+    let is_other = |image: &String| {
+        *image != layout.image
+            && *image != upgrade.to.image
+            && repository(image) == repository(&layout.image)
+    };
+    let others = layout
+        .other_images
+        .iter()
+        .filter(|(_, image)| is_other(image) && upgrade.to.strategy.is_none());
+    let others: Vec<String> = others
+        .map(|(name, image)| format!("{name} ({image})"))
+        .collect();
     (!others.is_empty()).then(|| {
         format!(
             "These containers keep their images: {}. Tools of another series, such as mariadb-backup, may not work with the server.",
@@ -89,9 +119,14 @@ fn repository(image: &str) -> &str {
 pub fn forgets_gtid(seen: &Snapshot, upgrade: &Upgrade, open: &[Ordinal]) -> Option<String> {
     let version = upgrade.version().filter(Version::resets_use_gtid)?;
     let replicates = |ordinal: &&Ordinal| {
-        server(seen, **ordinal).is_some_and(|server| !server.channels.is_empty() && server.version < version)
+        server(seen, **ordinal)
+            .is_some_and(|server| !server.channels.is_empty() && server.version < version)
     };
-    let replicas: Vec<String> = open.iter().filter(replicates).map(|ordinal| seen.pod_name(*ordinal)).collect();
+    let replicas: Vec<String> = open
+        .iter()
+        .filter(replicates)
+        .map(|ordinal| seen.pod_name(*ordinal))
+        .collect();
     (!replicas.is_empty()).then(|| {
         format!(
             "MariaDB {version} resets MASTER_USE_GTID of a replica to its default when it is upgraded (MDEV-39788, fixed in 12.3.3): \
@@ -102,15 +137,22 @@ pub fn forgets_gtid(seen: &Snapshot, upgrade: &Upgrade, open: &[Ordinal]) -> Opt
 }
 
 /// A newer server has written the data. Within a series that does no harm.
-fn downgrade(seen: &Snapshot, upgrade: &Upgrade, version: &Version, (ordinal, before): (Ordinal, &Version)) -> Refusal {
+fn downgrade(
+    seen: &Snapshot,
+    upgrade: &Upgrade,
+    version: &Version,
+    (ordinal, before): (Ordinal, &Version),
+) -> Refusal {
     let pod = seen.pod_name(ordinal);
     let image = &upgrade.to.image;
     let summary = format!(
         "{pod} runs {before}: a server of {} must not open its data, although it would do so without an error",
         version.series()
     );
-    let mut refusal = Refusal::new(&rules::DOWNGRADE, summary)
-        .because([format!("version of {pod}: {before}"), format!("version of {image}: {version}")]);
+    let mut refusal = Refusal::new(&rules::DOWNGRADE, summary).because([
+        format!("version of {pod}: {before}"),
+        format!("version of {image}: {version}"),
+    ]);
     // Pods that have not been upgraded yet simply stay as they are.
     let older: Vec<String> = upgrade
         .before

@@ -38,10 +38,17 @@ pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
 
 /// How many members are in order, when there is one primary component.
 pub(super) fn shape(scene: &Scene) -> Option<String> {
-    let [_] = primaries(scene).as_slice() else { return None };
+    let [_] = primaries(scene).as_slice() else {
+        return None;
+    };
     let wanted: BTreeSet<Ordinal> = scene.wanted().collect();
-    let synced = up(scene).filter(|(ordinal, galera)| wanted.contains(ordinal) && galera.status.is_synced()).count();
-    Some(format!("{synced} of {} members Synced in one primary component", wanted.len()))
+    let synced = up(scene)
+        .filter(|(ordinal, galera)| wanted.contains(ordinal) && galera.status.is_synced())
+        .count();
+    Some(format!(
+        "{synced} of {} members Synced in one primary component",
+        wanted.len()
+    ))
 }
 
 /// Whether clients can use this member.
@@ -56,7 +63,9 @@ pub(super) fn serves(status: &WsrepStatus) -> Option<bool> {
 
 /// The Galera state of every server that responded and has one.
 fn up<'a>(scene: &Scene<'a>) -> impl Iterator<Item = (Ordinal, &'a Galera)> + use<'a> {
-    scene.up().filter_map(|(ordinal, server): (_, &Server)| Some((ordinal, server.galera.as_ref()?)))
+    scene
+        .up()
+        .filter_map(|(ordinal, server): (_, &Server)| Some((ordinal, server.galera.as_ref()?)))
 }
 
 fn primaries<'a>(scene: &'a Scene) -> Vec<&'a Component> {
@@ -67,9 +76,16 @@ fn primaries<'a>(scene: &'a Scene) -> Vec<&'a Component> {
 fn inside(component: &Component) -> BTreeSet<Ordinal> {
     let unresponsive = component.others.iter().filter_map(|other| match other.who {
         OtherMemberKind::Unresponsive(ordinal) => Some(ordinal),
-        OtherMemberKind::Arbitrator | OtherMemberKind::Elsewhere(_) | OtherMemberKind::Stranger => None,
+        OtherMemberKind::Arbitrator | OtherMemberKind::Elsewhere(_) | OtherMemberKind::Stranger => {
+            None
+        }
     });
-    component.ordinals.iter().copied().chain(unresponsive).collect()
+    component
+        .ordinals
+        .iter()
+        .copied()
+        .chain(unresponsive)
+        .collect()
 }
 
 pub(super) fn has_primary(scene: &Scene) -> bool {
@@ -79,13 +95,19 @@ pub(super) fn has_primary(scene: &Scene) -> bool {
 /// Pods whose servers may run although they do not respond.
 fn unseen(scene: &Scene) -> Vec<Ordinal> {
     let hidden = |ordinal: &Ordinal| {
-        matches!(scene.standing(*ordinal), Standing::Unseen(_)) || (scene.standing(*ordinal) == Standing::Hung)
+        matches!(scene.standing(*ordinal), Standing::Unseen(_))
+            || (scene.standing(*ordinal) == Standing::Hung)
     };
     scene.seen.members.keys().copied().filter(hidden).collect()
 }
 
 /// Adds one value of each member as evidence.
-fn say<'a>(scene: &Scene<'a>, mut finding: Finding, what: &str, of: impl Fn(Ordinal, &'a Galera) -> Option<String>) -> Finding {
+fn say<'a>(
+    scene: &Scene<'a>,
+    mut finding: Finding,
+    what: &str,
+    of: impl Fn(Ordinal, &'a Galera) -> Option<String>,
+) -> Finding {
     for (ordinal, galera) in up(scene) {
         if let Some(value) = of(ordinal, galera) {
             finding = finding.seen(format!("{what} on {}", scene.pod_name(ordinal)), value);
@@ -96,36 +118,68 @@ fn say<'a>(scene: &Scene<'a>, mut finding: Finding, what: &str, of: impl Fn(Ordi
 
 /// The names in a member's own view of the cluster.
 fn view(galera: &Galera) -> String {
-    galera.view.iter().map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
+    galera
+        .view
+        .iter()
+        .map(|member| member.name.as_str())
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Split brain, two clusters, renegotiation, zero UUID: how the primary components relate to each other.
 fn sets(scene: &Scene) -> Vec<Finding> {
     let mut found = Vec::new();
     let zero: Vec<Ordinal> = up(scene)
-        .filter(|(_, galera)| galera.status.is_primary() && galera.status.cluster_state_uuid.is_nil())
+        .filter(|(_, galera)| {
+            galera.status.is_primary() && galera.status.cluster_state_uuid.is_nil()
+        })
         .map(|(ordinal, _)| ordinal)
         .collect();
     if !zero.is_empty() {
         let names = scene.names(zero.iter().copied());
-        let summary = format!("the cluster of {} has a zero UUID: the data of its members was never compared", list(&names));
+        let summary = format!(
+            "the cluster of {} has a zero UUID: the data of its members was never compared",
+            list(&names)
+        );
         let finding = Finding::new(&rule::ZERO_UUID, summary);
-        let finding = say(scene, finding, "wsrep_cluster_state_uuid, wsrep_last_committed", |ordinal, galera| {
-            let position = galera.status.last_committed.map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
-            zero.contains(&ordinal).then(|| format!("{}, {position}", galera.status.cluster_state_uuid))
-        });
+        let finding = say(
+            scene,
+            finding,
+            "wsrep_cluster_state_uuid, wsrep_last_committed",
+            |ordinal, galera| {
+                let position = galera
+                    .status
+                    .last_committed
+                    .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+                zero.contains(&ordinal)
+                    .then(|| format!("{}, {position}", galera.status.cluster_state_uuid))
+            },
+        );
         found.push(finding.about(names));
     }
 
-    let moving = |galera: &Galera| galera.status.evs_state.as_deref().is_some_and(|state| state != "OPERATIONAL");
+    let moving = |galera: &Galera| {
+        galera
+            .status
+            .evs_state
+            .as_deref()
+            .is_some_and(|state| state != "OPERATIONAL")
+    };
     let settled = !up(scene).any(|(_, galera)| moving(galera));
     let split = scene.groups.split_brain();
     if !split.is_empty() && settled {
         found.push(split_brain(scene, &split));
     } else if !split.is_empty() || !settled || scene.groups.unsettled() || conf_ids_differ(scene) {
-        let finding = Finding::new(&rule::RENEGOTIATING, "membership is being renegotiated: check again in ten seconds");
+        let finding = Finding::new(
+            &rule::RENEGOTIATING,
+            "membership is being renegotiated: check again in ten seconds",
+        );
         let finding = say(scene, finding, "wsrep_evs_state, view", |_, galera| {
-            Some(format!("{}; {}", galera.status.evs_state.as_deref().unwrap_or("none"), view(galera)))
+            Some(format!(
+                "{}; {}",
+                galera.status.evs_state.as_deref().unwrap_or("none"),
+                view(galera)
+            ))
         });
         found.push(finding.plugin("status"));
     }
@@ -136,7 +190,9 @@ fn sets(scene: &Scene) -> Vec<Finding> {
 fn conf_ids_differ(scene: &Scene) -> bool {
     scene.groups.primaries().any(|component| {
         let ids: BTreeSet<Option<u64>> = up(scene)
-            .filter(|(ordinal, galera)| component.ordinals.contains(ordinal) && galera.status.is_primary())
+            .filter(|(ordinal, galera)| {
+                component.ordinals.contains(ordinal) && galera.status.is_primary()
+            })
             .map(|(_, galera)| galera.status.conf_id)
             .collect();
         ids.len() > 1
@@ -144,19 +200,38 @@ fn conf_ids_differ(scene: &Scene) -> bool {
 }
 
 fn split_brain(scene: &Scene, primaries: &[&Component]) -> Finding {
-    let histories: BTreeSet<_> = primaries.iter().map(|component| component.state_uuid).collect();
-    let groups: Vec<String> =
-        primaries.iter().map(|component| format!("[{}]", list(&scene.names(component.ordinals.iter().copied())))).collect();
+    let histories: BTreeSet<_> = primaries
+        .iter()
+        .map(|component| component.state_uuid)
+        .collect();
+    let groups: Vec<String> = primaries
+        .iter()
+        .map(|component| {
+            format!(
+                "[{}]",
+                list(&scene.names(component.ordinals.iter().copied()))
+            )
+        })
+        .collect();
     let (rule, what) = if histories.len() > 1 {
         (&rule::TWO_CLUSTERS, "two clusters with different histories")
     } else {
         (&rule::SPLIT_BRAIN, "split brain")
     };
-    let finding = Finding::new(rule, format!("{what}: {} are separate primary components", list(&groups)));
+    let finding = Finding::new(
+        rule,
+        format!("{what}: {} are separate primary components", list(&groups)),
+    );
     let finding = say(scene, finding, "state UUID, view", |_, galera| {
-        galera.status.is_primary().then(|| format!("{}; {}", galera.status.cluster_state_uuid, view(galera)))
+        galera
+            .status
+            .is_primary()
+            .then(|| format!("{}; {}", galera.status.cluster_state_uuid, view(galera)))
     });
-    let all: BTreeSet<Ordinal> = primaries.iter().flat_map(|component| component.ordinals.iter().copied()).collect();
+    let all: BTreeSet<Ordinal> = primaries
+        .iter()
+        .flat_map(|component| component.ordinals.iter().copied())
+        .collect();
     finding.about(scene.names(all))
 }
 
@@ -169,15 +244,43 @@ fn no_primary(scene: &Scene) -> Option<Finding> {
     let names = scene.names(answering);
     let hidden = scene.names(unseen(scene));
     let (rule, summary) = if hidden.is_empty() {
-        (&rule::NO_PRIMARY, format!("no primary component: {} {} no statements", list(&names), verb(&names, "accepts", "accept")))
+        (
+            &rule::NO_PRIMARY,
+            format!(
+                "no primary component: {} {} no statements",
+                list(&names),
+                verb(&names, "accepts", "accept")
+            ),
+        )
     } else {
-        let summary = format!("no member that responds is Primary; {} could not be queried, and may be Primary", list(&hidden));
+        let summary = format!(
+            "no member that responds is Primary; {} could not be queried, and may be Primary",
+            list(&hidden)
+        );
         (&rule::NO_PRIMARY_SEEN, summary)
     };
-    let finding = say(scene, Finding::new(rule, summary), "wsrep_cluster_status, live members", |_, galera| {
-        let live: Vec<&str> = galera.status.incoming_addresses.iter().map(String::as_str).collect();
-        Some(format!("{}; {}", status_name(&galera.status), if live.is_empty() { "none".to_owned() } else { live.join(", ") }))
-    });
+    let finding = say(
+        scene,
+        Finding::new(rule, summary),
+        "wsrep_cluster_status, live members",
+        |_, galera| {
+            let live: Vec<&str> = galera
+                .status
+                .incoming_addresses
+                .iter()
+                .map(String::as_str)
+                .collect();
+            Some(format!(
+                "{}; {}",
+                status_name(&galera.status),
+                if live.is_empty() {
+                    "none".to_owned()
+                } else {
+                    live.join(", ")
+                }
+            ))
+        },
+    );
     Some(finding.about(names))
 }
 
@@ -192,46 +295,87 @@ fn status_name(status: &WsrepStatus) -> &str {
 
 /// Pods that could not be queried, and that the only primary component does not list.
 fn not_in_view(scene: &Scene) -> Option<Finding> {
-    let [component] = primaries(scene)[..] else { return None };
+    let [component] = primaries(scene)[..] else {
+        return None;
+    };
     let inside = inside(component);
-    let lost: Vec<Ordinal> =
-        unseen(scene).into_iter().filter(|ordinal| !inside.contains(ordinal) && !scene.on_bad_node(*ordinal)).collect();
+    let lost: Vec<Ordinal> = unseen(scene)
+        .into_iter()
+        .filter(|ordinal| !inside.contains(ordinal) && !scene.on_bad_node(*ordinal))
+        .collect();
     if lost.is_empty() {
         return None;
     }
     let names = scene.names(lost);
-    let finding =
-        Finding::new(&rule::NOT_IN_VIEW, format!("the cluster runs without {}, which could not be queried", list(&names)));
-    let finding = say(scene, finding, "wsrep_cluster_members", |_, galera| galera.status.is_primary().then(|| view(galera)));
-    Some(finding.kubectl(&format!("logs {} --tail=50", names[0])).about(names))
+    let finding = Finding::new(
+        &rule::NOT_IN_VIEW,
+        format!(
+            "the cluster runs without {}, which could not be queried",
+            list(&names)
+        ),
+    );
+    let finding = say(scene, finding, "wsrep_cluster_members", |_, galera| {
+        galera.status.is_primary().then(|| view(galera))
+    });
+    Some(
+        finding
+            .kubectl(&format!("logs {} --tail=50", names[0]))
+            .about(names),
+    )
 }
 
 /// Members of a primary component that are not pods of this StatefulSet.
 fn outsiders(scene: &Scene) -> Vec<Finding> {
     let mut found = Vec::new();
     for component in scene.groups.primaries() {
-        let who = |who: OtherMemberKind| component.others.iter().filter(move |other| other.who == who);
+        let who = |who: OtherMemberKind| {
+            component
+                .others
+                .iter()
+                .filter(move |other| other.who == who)
+        };
         let empty_addresses = up(scene)
             .filter(|(ordinal, _)| component.ordinals.contains(ordinal))
-            .map(|(_, galera)| galera.status.incoming_addresses.iter().filter(|address| address.is_empty()).count())
-            .max();
-        let arbitrators = who(OtherMemberKind::Arbitrator).count().max(empty_addresses.unwrap_or(0));
-        let views = |finding| {
-            say(scene, finding, "wsrep_cluster_members", |ordinal, galera| {
-                component.ordinals.contains(&ordinal).then(|| view(galera))
+            .map(|(_, galera)| {
+                galera
+                    .status
+                    .incoming_addresses
+                    .iter()
+                    .filter(|address| address.is_empty())
+                    .count()
             })
+            .max();
+        let arbitrators = who(OtherMemberKind::Arbitrator)
+            .count()
+            .max(empty_addresses.unwrap_or(0));
+        let views = |finding| {
+            say(
+                scene,
+                finding,
+                "wsrep_cluster_members",
+                |ordinal, galera| component.ordinals.contains(&ordinal).then(|| view(galera)),
+            )
         };
         if arbitrators > 0 {
-            let finding =
-                Finding::new(&rule::ARBITRATOR, format!("{arbitrators} of the votes come from arbitrators without data"));
-            found.push(say(scene, finding, "wsrep_incoming_addresses", |_, galera| {
-                Some(galera.status.incoming_addresses.join(","))
-            }));
+            let finding = Finding::new(
+                &rule::ARBITRATOR,
+                format!("{arbitrators} of the votes come from arbitrators without data"),
+            );
+            found.push(say(
+                scene,
+                finding,
+                "wsrep_incoming_addresses",
+                |_, galera| Some(galera.status.incoming_addresses.join(",")),
+            ));
         }
-        let strangers: Vec<String> =
-            who(OtherMemberKind::Stranger).map(|member| format!("{} ({})", member.name, member.address)).collect();
+        let strangers: Vec<String> = who(OtherMemberKind::Stranger)
+            .map(|member| format!("{} ({})", member.name, member.address))
+            .collect();
         if !strangers.is_empty() {
-            let summary = format!("the cluster has members outside of this StatefulSet: {}", list(&strangers));
+            let summary = format!(
+                "the cluster has members outside of this StatefulSet: {}",
+                list(&strangers)
+            );
             found.push(views(Finding::new(&rule::OUTSIDER, summary)));
         }
     }
@@ -240,18 +384,32 @@ fn outsiders(scene: &Scene) -> Vec<Finding> {
 
 /// What the loss of one more member would do.
 fn votes(scene: &Scene) -> Option<Finding> {
-    let [component] = primaries(scene)[..] else { return None };
+    let [component] = primaries(scene)[..] else {
+        return None;
+    };
     let quorum = component.quorum(scene.seen)?;
     let inside = inside(component);
     let wanted: Vec<Ordinal> = scene.wanted().collect();
-    let away: Vec<Ordinal> = wanted.iter().copied().filter(|ordinal| !inside.contains(ordinal)).collect();
+    let away: Vec<Ordinal> = wanted
+        .iter()
+        .copied()
+        .filter(|ordinal| !inside.contains(ordinal))
+        .collect();
     let (rule, summary) = if quorum.spare() == 0 && !away.is_empty() {
         let left = wanted.len() - away.len();
-        let summary =
-            format!("one more loss stops all writes: {left} of {} members are left in the primary component", wanted.len());
+        let summary = format!(
+            "one more loss stops all writes: {left} of {} members are left in the primary component",
+            wanted.len()
+        );
         (&rule::MARGIN_GONE, summary)
     } else if away.is_empty() && quorum.total().is_multiple_of(2) {
-        (&rule::EVEN_SIZE, format!("the cluster has an even number of votes ({})", quorum.total()))
+        (
+            &rule::EVEN_SIZE,
+            format!(
+                "the cluster has an even number of votes ({})",
+                quorum.total()
+            ),
+        )
     } else {
         return None;
     };

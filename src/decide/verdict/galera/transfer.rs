@@ -19,22 +19,44 @@ struct Deadline<'a> {
 }
 
 pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
-    Transfer::all(scene.seen, &scene.groups).iter().filter_map(|transfer| doomed(scene, transfer)).collect()
+    Transfer::all(scene.seen, &scene.groups)
+        .iter()
+        .filter_map(|transfer| doomed(scene, transfer))
+        .collect()
 }
 
 /// The progress of the transfer to this member, if it is known.
 pub(super) fn progress(scene: &Scene, joiner: Ordinal) -> Option<String> {
     let transfers = Transfer::all(scene.seen, &scene.groups);
-    transfers.iter().find(|transfer| transfer.joiner == Some(joiner) && transfer.received.known().is_ok()).map(words)
+    transfers
+        .iter()
+        .find(|transfer| transfer.joiner == Some(joiner) && transfer.received.known().is_ok())
+        .map(words)
 }
 
 /// `45 MiB of about 1.9 GiB in 20 s, 2.2 MiB/s, at least 14 min left`.
 fn words(transfer: &Transfer) -> String {
-    let of = transfer.total.known().map(|total| format!(" of about {}", Bytes(*total))).unwrap_or_default();
-    let received = transfer.received.known().map_or_else(|_| "?".to_owned(), |received| Bytes(*received).to_string());
-    let running = transfer.running.map(|running| format!(" in {}", span(seconds(running)))).unwrap_or_default();
-    let pace = transfer.pace().map(|pace| format!(", {}/s", Bytes(pace))).unwrap_or_default();
-    let left = transfer.left().map(|left| format!(", at least {} left", span(seconds(left)))).unwrap_or_default();
+    let of = transfer
+        .total
+        .known()
+        .map(|total| format!(" of about {}", Bytes(*total)))
+        .unwrap_or_default();
+    let received = transfer
+        .received
+        .known()
+        .map_or_else(|_| "?".to_owned(), |received| Bytes(*received).to_string());
+    let running = transfer
+        .running
+        .map(|running| format!(" in {}", span(seconds(running))))
+        .unwrap_or_default();
+    let pace = transfer
+        .pace()
+        .map(|pace| format!(", {}/s", Bytes(pace)))
+        .unwrap_or_default();
+    let left = transfer
+        .left()
+        .map(|left| format!(", at least {} left", span(seconds(left))))
+        .unwrap_or_default();
     format!("{received}{of}{running}{pace}{left}")
 }
 
@@ -73,7 +95,9 @@ fn doomed(scene: &Scene, transfer: &Transfer) -> Option<Finding> {
         );
     if let Some(left) = left {
         // As much again: what was copied has to be applied, and copies get slower.
-        let enough = (deadline.age + left).saturating_mul(2).div_ceil(u64::from(probe.period.max(1)));
+        let enough = (deadline.age + left)
+            .saturating_mul(2)
+            .div_ceil(u64::from(probe.period.max(1)));
         finding = finding.seen("sufficient failureThreshold", enough);
     }
     Some(finding.about([name]))
@@ -91,7 +115,12 @@ fn deadline<'a>(scene: &Scene<'a>, joiner: Ordinal) -> Option<Deadline<'a>> {
         _ => return None,
     };
     let left = u64::from(probe.patience()).checked_sub(age)?;
-    Some(Deadline { which, probe, age, left })
+    Some(Deadline {
+        which,
+        probe,
+        age,
+        left,
+    })
 }
 
 fn seconds(seconds: u64) -> i64 {

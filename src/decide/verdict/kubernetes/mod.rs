@@ -43,9 +43,15 @@ fn set(scene: &Scene) -> Vec<Finding> {
     let mut found = Vec::new();
     if let Some(at) = set.deletion {
         found.push(
-            Finding::new(&rule::SET_BEING_DELETED, format!("StatefulSet {} is being deleted", set.name))
-                .seen(format!("metadata.deletionTimestamp of statefulset/{}", set.name), at)
-                .kubectl(&describe),
+            Finding::new(
+                &rule::SET_BEING_DELETED,
+                format!("StatefulSet {} is being deleted", set.name),
+            )
+            .seen(
+                format!("metadata.deletionTimestamp of statefulset/{}", set.name),
+                at,
+            )
+            .kubectl(&describe),
         );
     }
     if set.replicas == 0 {
@@ -55,16 +61,25 @@ fn set(scene: &Scene) -> Vec<Finding> {
     }
     if set.observed_generation < set.generation {
         found.push(
-            Finding::new(&rule::CONTROLLER_BEHIND, "the StatefulSet controller has not processed the last change")
-                .seen("metadata.generation", set.generation)
-                .seen("status.observedGeneration", set.observed_generation)
-                .kubectl(&describe),
+            Finding::new(
+                &rule::CONTROLLER_BEHIND,
+                "the StatefulSet controller has not processed the last change",
+            )
+            .seen("metadata.generation", set.generation)
+            .seen("status.observedGeneration", set.observed_generation)
+            .kubectl(&describe),
         );
     }
     if set.deletes_claims_when_scaled {
         found.push(
-            Finding::new(&rule::CLAIMS_DELETED_WHEN_SCALED, format!("a scale-in of StatefulSet {} deletes volumes", set.name))
-                .seen("spec.persistentVolumeClaimRetentionPolicy.whenScaled", "Delete"),
+            Finding::new(
+                &rule::CLAIMS_DELETED_WHEN_SCALED,
+                format!("a scale-in of StatefulSet {} deletes volumes", set.name),
+            )
+            .seen(
+                "spec.persistentVolumeClaimRetentionPolicy.whenScaled",
+                "Delete",
+            ),
         );
     }
     for (ordinal, _) in scene.pods().filter(|(ordinal, _)| !set.wants(*ordinal)) {
@@ -72,7 +87,10 @@ fn set(scene: &Scene) -> Vec<Finding> {
         found.push(
             Finding::new(
                 &rule::EXTRA_POD,
-                format!("{name} still exists, although the StatefulSet has {} replicas", set.replicas),
+                format!(
+                    "{name} still exists, although the StatefulSet has {} replicas",
+                    set.replicas
+                ),
             )
             .seen("spec.replicas", set.replicas)
             .seen("spec.ordinals.start", set.start)
@@ -85,28 +103,50 @@ fn set(scene: &Scene) -> Vec<Finding> {
 
 fn selector(scene: &Scene) -> String {
     let pairs = &scene.seen.objects.stateful_set.selector;
-    pairs.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
+    pairs
+        .iter()
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 /// Pods of the StatefulSet that do not exist.
 fn missing(scene: &Scene) -> Option<Finding> {
     let set = &scene.seen.objects.stateful_set;
-    let gone: Vec<String> =
-        set.wanted().filter(|ordinal| scene.pod(*ordinal).is_none()).map(|ordinal| scene.pod_name(ordinal)).collect();
+    let gone: Vec<String> = set
+        .wanted()
+        .filter(|ordinal| scene.pod(*ordinal).is_none())
+        .map(|ordinal| scene.pod_name(ordinal))
+        .collect();
     let describe = format!("describe statefulset {}", set.name);
     if gone.is_empty() {
         return None;
     }
     if scene.pods().next().is_none() {
-        let summary = format!("StatefulSet {} should have {} pods and has none", set.name, set.replicas);
+        let summary = format!(
+            "StatefulSet {} should have {} pods and has none",
+            set.name, set.replicas
+        );
         let finding = Finding::new(&rule::NO_PODS, summary).seen("spec.replicas", set.replicas);
-        return Some(events::tell(scene, finding, &events::of_set(scene), &["FailedCreate"]).kubectl(&describe).about(gone));
+        return Some(
+            events::tell(scene, finding, &events::of_set(scene), &["FailedCreate"])
+                .kubectl(&describe)
+                .about(gone),
+        );
     }
-    let mut finding = Finding::new(&rule::POD_MISSING, format!("{} {} not exist", list(&gone), verb(&gone, "does", "do")))
-        .seen("spec.replicas", set.replicas);
-    let unready = scene.pods().find(|(ordinal, pod)| set.wants(*ordinal) && !pod.ready);
+    let mut finding = Finding::new(
+        &rule::POD_MISSING,
+        format!("{} {} not exist", list(&gone), verb(&gone, "does", "do")),
+    )
+    .seen("spec.replicas", set.replicas);
+    let unready = scene
+        .pods()
+        .find(|(ordinal, pod)| set.wants(*ordinal) && !pod.ready);
     if let (PodManagement::OrderedReady, Some((_, pod))) = (set.pod_management, unready) {
-        finding = finding.seen("podManagementPolicy", format!("OrderedReady: waits until {} is Ready", pod.name));
+        finding = finding.seen(
+            "podManagementPolicy",
+            format!("OrderedReady: waits until {} is Ready", pod.name),
+        );
     }
     let finding = events::tell(scene, finding, &events::of_set(scene), &["FailedCreate"]);
     Some(finding.kubectl(&describe).about(gone))
@@ -116,12 +156,23 @@ fn missing(scene: &Scene) -> Option<Finding> {
 fn no_server_runs(scene: &Scene) -> Option<Finding> {
     let wanted: Vec<Ordinal> = scene.wanted().collect();
     let down = |ordinal: &Ordinal| scene.standing(*ordinal) == Standing::Down;
-    let has_ended = |ordinal: &Ordinal| scene.database(*ordinal).is_some_and(|container| container.last_end.is_some());
-    if wanted.len() < 2 || scene.is_galera() || !wanted.iter().all(down) || !wanted.iter().any(has_ended) {
+    let has_ended = |ordinal: &Ordinal| {
+        scene
+            .database(*ordinal)
+            .is_some_and(|container| container.last_end.is_some())
+    };
+    if wanted.len() < 2
+        || scene.is_galera()
+        || !wanted.iter().all(down)
+        || !wanted.iter().any(has_ended)
+    {
         return None;
     }
     let names = scene.names(wanted.iter().copied());
-    let mut finding = Finding::new(&rule::NO_SERVER_RUNS, format!("none of {} runs", list(&names)));
+    let mut finding = Finding::new(
+        &rule::NO_SERVER_RUNS,
+        format!("none of {} runs", list(&names)),
+    );
     for ordinal in wanted {
         if let Some(why) = scene.unknown(ordinal) {
             finding = finding.seen(format!("server of {}", scene.pod_name(ordinal)), why);
@@ -135,9 +186,19 @@ fn revisions(scene: &Scene) -> Option<Finding> {
     let set = &scene.seen.objects.stateful_set;
     let old: Vec<(Ordinal, &Pod)> = scene
         .pods()
-        .filter(|(ordinal, pod)| set.wants(*ordinal) && pod.revision.as_ref().is_some_and(|own| *own != set.update_revision))
+        .filter(|(ordinal, pod)| {
+            set.wants(*ordinal)
+                && pod
+                    .revision
+                    .as_ref()
+                    .is_some_and(|own| *own != set.update_revision)
+        })
         .collect();
-    let names = |pods: &[(Ordinal, &Pod)]| pods.iter().map(|(_, pod)| pod.name.clone()).collect::<Vec<_>>();
+    let names = |pods: &[(Ordinal, &Pod)]| {
+        pods.iter()
+            .map(|(_, pod)| pod.name.clone())
+            .collect::<Vec<_>>()
+    };
     let (rule, pods, summary) = match set.update_strategy {
         UpdateStrategy::OnDelete if old.is_empty() => return None,
         UpdateStrategy::OnDelete if scene.operator_deletes_old_pods() => {
@@ -151,16 +212,27 @@ fn revisions(scene: &Scene) -> Option<Finding> {
         }
         UpdateStrategy::OnDelete => {
             let pods = names(&old);
-            let summary = format!("{} {} the newest template only when deleted", list(&pods), verb(&pods, "gets", "get"));
+            let summary = format!(
+                "{} {} the newest template only when deleted",
+                list(&pods),
+                verb(&pods, "gets", "get")
+            );
             (&rule::ON_DELETE_MIXED, pods, summary)
         }
         UpdateStrategy::RollingUpdate { partition } => {
             let first = Ordinal(set.start.saturating_add(partition));
-            let due: Vec<_> = old.iter().filter(|(ordinal, _)| *ordinal >= first).copied().collect();
+            let due: Vec<_> = old
+                .iter()
+                .filter(|(ordinal, _)| *ordinal >= first)
+                .copied()
+                .collect();
             if !due.is_empty() {
                 let pods = names(&due);
-                let summary =
-                    format!("a rollout has not finished: {} still {} an older revision", list(&pods), verb(&pods, "runs", "run"));
+                let summary = format!(
+                    "a rollout has not finished: {} still {} an older revision",
+                    list(&pods),
+                    verb(&pods, "runs", "run")
+                );
                 (&rule::ROLLOUT_UNFINISHED, pods, summary)
             } else if !old.is_empty() {
                 let pods = names(&old);
@@ -171,19 +243,33 @@ fn revisions(scene: &Scene) -> Option<Finding> {
                 );
                 (&rule::PARTITION_PAUSED, pods, summary)
             } else if partition > 0 {
-                let summary = format!("partition {partition} is set: the next rollout replaces only ordinals from {first} up");
+                let summary = format!(
+                    "partition {partition} is set: the next rollout replaces only ordinals from {first} up"
+                );
                 (&rule::PARTITION_SET, Vec::new(), summary)
             } else {
                 return None;
             }
         }
     };
-    let mut finding = Finding::new(rule, summary).seen("status.updateRevision", &set.update_revision);
+    let mut finding =
+        Finding::new(rule, summary).seen("status.updateRevision", &set.update_revision);
     for (_, pod) in old {
-        finding = finding.seen(format!("revision of pod/{}", pod.name), pod.revision.as_deref().unwrap_or_default());
+        finding = finding.seen(
+            format!("revision of pod/{}", pod.name),
+            pod.revision.as_deref().unwrap_or_default(),
+        );
     }
-    let finding = if rule == &rule::PARTITION_PAUSED { finding.plugin(&format!("upgrade {}", set.name)) } else { finding };
-    Some(finding.kubectl(&format!("describe statefulset {}", set.name)).about(pods))
+    let finding = if rule == &rule::PARTITION_PAUSED {
+        finding.plugin(&format!("upgrade {}", set.name))
+    } else {
+        finding
+    };
+    Some(
+        finding
+            .kubectl(&format!("describe statefulset {}", set.name))
+            .about(pods),
+    )
 }
 
 fn seconds(taken: Timestamp, at: Timestamp) -> i64 {

@@ -10,15 +10,28 @@ use crate::model::operator::OperatorBackup;
 use super::object;
 
 pub(super) fn findings(scene: &Scene, operator: &Operator) -> Vec<Finding> {
-    let Ok(backups) = operator.backups.known() else { return Vec::new() };
+    let Ok(backups) = operator.backups.known() else {
+        return Vec::new();
+    };
     if backups.is_empty() {
         let summary = "no Backup and no PhysicalBackup names this cluster";
-        return vec![Finding::new(&rule::NONE, summary).seen(format!("backups of {}", object(operator)), "none")];
+        return vec![
+            Finding::new(&rule::NONE, summary)
+                .seen(format!("backups of {}", object(operator)), "none"),
+        ];
     }
     // A suspended one is a template, or is intentionally off.
     let active = backups.iter().filter(|backup| !backup.suspended);
-    let check = |backup| [failed(scene, operator, backup), waits(operator, backup), late(scene, operator, backup)];
-    let complete = backups.iter().filter_map(|backup| shown_complete(operator, backup));
+    let check = |backup| {
+        [
+            failed(scene, operator, backup),
+            waits(operator, backup),
+            late(scene, operator, backup),
+        ]
+    };
+    let complete = backups
+        .iter()
+        .filter_map(|backup| shown_complete(operator, backup));
     active.flat_map(check).flatten().chain(complete).collect()
 }
 
@@ -27,12 +40,20 @@ fn name(backup: &OperatorBackup) -> String {
 }
 
 fn describe(operator: &Operator, backup: &OperatorBackup) -> String {
-    format!("describe {}.{} {}", backup.kind.resource(), operator.group.name(), backup.name)
+    format!(
+        "describe {}.{} {}",
+        backup.kind.resource(),
+        operator.group.name(),
+        backup.name
+    )
 }
 
 /// When it last succeeded, in words.
 fn last(scene: &Scene, backup: &OperatorBackup) -> String {
-    backup.last_success().map_or_else(|| "none known".to_owned(), |at| format!("{} ago", before(scene.seen.taken, at)))
+    backup.last_success().map_or_else(
+        || "none known".to_owned(),
+        |at| format!("{} ago", before(scene.seen.taken, at)),
+    )
 }
 
 fn with_condition(finding: Finding, backup: &OperatorBackup) -> Finding {
@@ -44,25 +65,49 @@ fn with_condition(finding: Finding, backup: &OperatorBackup) -> Finding {
 
 fn failed(scene: &Scene, operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
     let (at, why) = backup.last_failure()?;
-    let ago = at.map(|at| format!(" {} ago", before(scene.seen.taken, at))).unwrap_or_default();
-    let finding = Finding::new(&rule::FAILED, format!("{} failed{ago}; its last success: {}", name(backup), last(scene, backup)))
-        .seen(format!("newest run of {}", name(backup)), why);
+    let ago = at
+        .map(|at| format!(" {} ago", before(scene.seen.taken, at)))
+        .unwrap_or_default();
+    let finding = Finding::new(
+        &rule::FAILED,
+        format!(
+            "{} failed{ago}; its last success: {}",
+            name(backup),
+            last(scene, backup)
+        ),
+    )
+    .seen(format!("newest run of {}", name(backup)), why);
     Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
 }
 
 fn shown_complete(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
-    let complete = backup.complete.as_ref().filter(|complete| complete.holds == Some(true))?;
+    let complete = backup
+        .complete
+        .as_ref()
+        .filter(|complete| complete.holds == Some(true))?;
     if !complete.says_failed() && backup.last_failure().is_none() {
         return None;
     }
-    let finding = Finding::new(&rule::SHOWN_COMPLETE, format!("{} is shown as complete although it failed", name(backup)))
-        .seen(format!("condition Complete of {}", name(backup)), complete);
+    let finding = Finding::new(
+        &rule::SHOWN_COMPLETE,
+        format!("{} is shown as complete although it failed", name(backup)),
+    )
+    .seen(format!("condition Complete of {}", name(backup)), complete);
     Some(finding.kubectl(&describe(operator, backup)))
 }
 
 fn waits(operator: &Operator, backup: &OperatorBackup) -> Option<Finding> {
-    backup.complete.as_ref().filter(|complete| complete.waits_for_ready())?;
-    let finding = Finding::new(&rule::WAITS, format!("{} waits: for the operator, the cluster is not Ready", name(backup)));
+    backup
+        .complete
+        .as_ref()
+        .filter(|complete| complete.waits_for_ready())?;
+    let finding = Finding::new(
+        &rule::WAITS,
+        format!(
+            "{} waits: for the operator, the cluster is not Ready",
+            name(backup)
+        ),
+    );
     Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
 }
 
@@ -71,7 +116,17 @@ fn late(scene: &Scene, operator: &Operator, backup: &OperatorBackup) -> Option<F
     if !backup.is_late(scene.seen.taken) {
         return None;
     }
-    let finding = Finding::new(&rule::LATE, format!("{} is late; its last success: {}", name(backup), last(scene, backup)))
-        .seen(format!("spec.schedule.cron of {}", name(backup)), backup.schedule.as_deref().unwrap_or_default());
+    let finding = Finding::new(
+        &rule::LATE,
+        format!(
+            "{} is late; its last success: {}",
+            name(backup),
+            last(scene, backup)
+        ),
+    )
+    .seen(
+        format!("spec.schedule.cron of {}", name(backup)),
+        backup.schedule.as_deref().unwrap_or_default(),
+    );
     Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
 }

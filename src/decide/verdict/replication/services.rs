@@ -11,16 +11,26 @@ use crate::model::kubernetes::{POD_NAME, Service};
 use super::Roles;
 
 /// Words in a name or selector that mean the writable server.
-const WRITER_WORDS: [&str; 7] = ["primary", "master", "leader", "writer", "write", "writes", "rw"];
+const WRITER_WORDS: [&str; 7] = [
+    "primary", "master", "leader", "writer", "write", "writes", "rw",
+];
 
 pub(super) fn findings(scene: &Scene, roles: &Roles) -> Vec<Finding> {
-    let Some((primary, _)) = roles.primary_server(scene) else { return Vec::new() };
+    let Some((primary, _)) = roles.primary_server(scene) else {
+        return Vec::new();
+    };
     let primary = scene.pod_name(primary);
-    let (Ok(services), Ok(slices)) = (scene.seen.objects.services.known(), scene.seen.objects.endpoint_slices.known()) else {
+    let (Ok(services), Ok(slices)) = (
+        scene.seen.objects.services.known(),
+        scene.seen.objects.endpoint_slices.known(),
+    ) else {
         return Vec::new();
     };
     let mut found = Vec::new();
-    for service in services.iter().filter(|service| is_for_writers(scene, services, service)) {
+    for service in services
+        .iter()
+        .filter(|service| is_for_writers(scene, services, service))
+    {
         let ready: BTreeSet<&String> = slices
             .iter()
             .filter(|slice| slice.service == service.name)
@@ -31,13 +41,30 @@ pub(super) fn findings(scene: &Scene, roles: &Roles) -> Vec<Finding> {
         let leads_elsewhere = ready.iter().any(|pod| **pod != primary);
         if leads_elsewhere {
             let pods: Vec<&String> = ready.into_iter().collect();
-            let summary = format!("Service {} sends writers to {}; the primary is {primary}", service.name, list(&pods));
-            let selector: Vec<String> = service.selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            let summary = format!(
+                "Service {} sends writers to {}; the primary is {primary}",
+                service.name,
+                list(&pods)
+            );
+            let selector: Vec<String> = service
+                .selector
+                .iter()
+                .map(|(key, value)| format!("{key}={value}"))
+                .collect();
             found.push(
                 Finding::new(&rule::SERVICE_ELSEWHERE, summary)
-                    .seen(format!("selector of service/{}", service.name), selector.join(","))
-                    .seen(format!("ready endpoints of service/{}", service.name), list(&pods))
-                    .kubectl(&format!("get endpointslices -l kubernetes.io/service-name={}", service.name)),
+                    .seen(
+                        format!("selector of service/{}", service.name),
+                        selector.join(","),
+                    )
+                    .seen(
+                        format!("ready endpoints of service/{}", service.name),
+                        list(&pods),
+                    )
+                    .kubectl(&format!(
+                        "get endpointslices -l kubernetes.io/service-name={}",
+                        service.name
+                    )),
             );
         }
     }
@@ -47,10 +74,15 @@ pub(super) fn findings(scene: &Scene, roles: &Roles) -> Vec<Finding> {
 /// By a word in its name or selector, or because it is the only Service that selects a single pod.
 fn is_for_writers(scene: &Scene, services: &[Service], service: &Service) -> bool {
     let routes = |service: &&Service| !service.headless && service.selector.contains_key(POD_NAME);
-    let is_only_route = routes(&service) && !service.is_for_readers() && services.iter().filter(routes).count() == 1;
+    let is_only_route = routes(&service)
+        && !service.is_for_readers()
+        && services.iter().filter(routes).count() == 1;
     // A word in the name of the StatefulSet itself does not count.
     let own: BTreeSet<&str> = scene.seen.target.name.split(['-', '.', '_']).collect();
     let texts = std::iter::once(&service.name).chain(service.selector.values());
-    let mut words = texts.flat_map(|text| text.split(['-', '.', '_'])).filter(|word| !own.contains(word));
-    !service.headless && (is_only_route || words.any(|word| WRITER_WORDS.contains(&word.to_lowercase().as_str())))
+    let mut words = texts
+        .flat_map(|text| text.split(['-', '.', '_']))
+        .filter(|word| !own.contains(word));
+    !service.headless
+        && (is_only_route || words.any(|word| WRITER_WORDS.contains(&word.to_lowercase().as_str())))
 }

@@ -3,14 +3,24 @@ use crate::model::fact::{Fact, Obstacle, Why};
 use crate::model::kubernetes::{ContainerState, Event, Handler, NodeReady, Probe, UpdateStrategy};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{files_of, galera_of, healthy_galera, healthy_replication, member, server, server_of, single};
+use crate::model::testing::{
+    files_of, galera_of, healthy_galera, healthy_replication, member, server, server_of, single,
+};
 
 use super::*;
 
 /// A warning event so many seconds before the check.
 fn event(seen: &mut Snapshot, object: &str, reason: &str, message: &str, ago: i64) {
-    let Fact::Known(events) = &mut seen.objects.events else { panic!("no events") };
-    let event = Event { object: object.into(), reason: reason.into(), message: message.into(), count: 3, last: Some(at(-ago)) };
+    let Fact::Known(events) = &mut seen.objects.events else {
+        panic!("no events")
+    };
+    let event = Event {
+        object: object.into(),
+        reason: reason.into(),
+        message: message.into(),
+        count: 3,
+        last: Some(at(-ago)),
+    };
     events.push(event);
 }
 
@@ -18,26 +28,60 @@ fn event(seen: &mut Snapshot, object: &str, reason: &str, message: &str, ago: i6
 fn events_of_the_controller_and_the_provisioner_are_evidence() {
     let mut seen = healthy_galera();
     remove(&mut seen, 2);
-    event(&mut seen, "StatefulSet/db", "FailedCreate", "create Pod db-2 failed: exceeded quota", 60);
+    event(
+        &mut seen,
+        "StatefulSet/db",
+        "FailedCreate",
+        "create Pod db-2 failed: exceeded quota",
+        60,
+    );
     let found = verdict(&seen).findings;
-    let missing = found.iter().find(|finding| finding.rule == &rule::POD_MISSING).unwrap();
-    assert!(missing.evidence.iter().any(|evidence| evidence.value.contains("exceeded quota")), "{missing:#?}");
+    let missing = found
+        .iter()
+        .find(|finding| finding.rule == &rule::POD_MISSING)
+        .unwrap();
+    assert!(
+        missing
+            .evidence
+            .iter()
+            .any(|evidence| evidence.value.contains("exceeded quota")),
+        "{missing:#?}"
+    );
 }
 
 /// The startup probe fails after so many seconds.
 fn startup_probe(seen: &mut Snapshot, patience: u32) {
-    let probe = Probe { initial_delay: 0, period: 1, failures: patience, handler: Handler::Exec("healthcheck.sh".into()) };
+    let probe = Probe {
+        initial_delay: 0,
+        period: 1,
+        failures: patience,
+        handler: Handler::Exec("healthcheck.sh".into()),
+    };
     seen.objects.stateful_set.layout.startup_probe = Some(probe);
 }
 
 #[test]
 fn the_event_of_the_kubelet_is_the_best_evidence_of_a_probe_that_kills() {
-    let told = |seen: &Snapshot| verdict(seen).findings.into_iter().find(|finding| finding.rule == &rule::PROBE_KILLS);
+    let told = |seen: &Snapshot| {
+        verdict(seen)
+            .findings
+            .into_iter()
+            .find(|finding| finding.rule == &rule::PROBE_KILLS)
+    };
     for (said, expected) in [
-        ("Container mariadb failed startup probe, will be restarted", true),
-        ("Container mariadb failed liveness probe, will be restarted", true),
+        (
+            "Container mariadb failed startup probe, will be restarted",
+            true,
+        ),
+        (
+            "Container mariadb failed liveness probe, will be restarted",
+            true,
+        ),
         // Of another container, or of a deletion.
-        ("Container agent failed startup probe, will be restarted", false),
+        (
+            "Container agent failed startup probe, will be restarted",
+            false,
+        ),
         ("Stopping container mariadb", false),
     ] {
         let mut seen = healthy_galera();
@@ -48,26 +92,46 @@ fn the_event_of_the_kubelet_is_the_best_evidence_of_a_probe_that_kills() {
     // Of a run before the last one, which ended otherwise.
     let mut seen = healthy_galera();
     crash(&mut seen, 2, "Error", 1);
-    event(&mut seen, "Pod/db-2", "Killing", "Container mariadb failed liveness probe, will be restarted", 300);
+    event(
+        &mut seen,
+        "Pod/db-2",
+        "Killing",
+        "Container mariadb failed liveness probe, will be restarted",
+        300,
+    );
     assert_eq!(told(&seen), None);
 }
 
 /// Each event counts three times.
 #[test]
 fn a_liveness_probe_is_blamed_for_a_kill_only_after_enough_failures() {
-    let (refused, slow) = ("Liveness probe failed: ERROR 2002", "Liveness probe failed: command timed out");
+    let (refused, slow) = (
+        "Liveness probe failed: ERROR 2002",
+        "Liveness probe failed: command timed out",
+    );
     let errored = "Liveness probe errored and resulted in unknown state: rpc error: code = NotFound desc = failed to exec";
-    for (messages, failures, expected) in
-        [(&[refused][..], 3, true), (&[refused], 6, false), (&[refused, slow], 6, true), (&[errored], 3, false)]
-    {
+    for (messages, failures, expected) in [
+        (&[refused][..], 3, true),
+        (&[refused], 6, false),
+        (&[refused, slow], 6, true),
+        (&[errored], 3, false),
+    ] {
         let mut seen = healthy_galera();
         crash(&mut seen, 2, "Error", 137);
-        let probe = Probe { initial_delay: 0, period: 10, failures, handler: Handler::Exec("healthcheck.sh".into()) };
+        let probe = Probe {
+            initial_delay: 0,
+            period: 10,
+            failures,
+            handler: Handler::Exec("healthcheck.sh".into()),
+        };
         seen.objects.stateful_set.layout.liveness_probe = Some(probe);
         for message in messages {
             event(&mut seen, "Pod/db-2", "Unhealthy", message, 31);
         }
-        let told = verdict(&seen).findings.iter().any(|finding| finding.rule == &rule::PROBE_KILLS);
+        let told = verdict(&seen)
+            .findings
+            .iter()
+            .any(|finding| finding.rule == &rule::PROBE_KILLS);
         assert_eq!(told, expected, "{messages:?}, threshold {failures}");
     }
 }
@@ -80,13 +144,25 @@ pub(super) fn cases() -> Vec<Case> {
             hit: |seen| {
                 crash(seen, 2, "Error", 137);
                 startup_probe(seen, 20);
-                event(seen, "Pod/db-2", "Unhealthy", "Startup probe failed: HTTP probe failed with statuscode: 500", 40);
+                event(
+                    seen,
+                    "Pod/db-2",
+                    "Unhealthy",
+                    "Startup probe failed: HTTP probe failed with statuscode: 500",
+                    40,
+                );
             },
             miss: |seen| {
                 // Killed for another reason, long before the probe would have failed.
                 crash(seen, 2, "Error", 137);
                 startup_probe(seen, 300);
-                event(seen, "Pod/db-2", "Unhealthy", "Startup probe failed: HTTP probe failed with statuscode: 500", 40);
+                event(
+                    seen,
+                    "Pod/db-2",
+                    "Unhealthy",
+                    "Startup probe failed: HTTP probe failed with statuscode: 500",
+                    40,
+                );
             },
         },
         Case {
@@ -94,14 +170,31 @@ pub(super) fn cases() -> Vec<Case> {
             base: healthy_galera,
             hit: |seen| {
                 stop(seen, 2, waiting("ContainerCreating"));
-                event(seen, "Pod/db-2", "FailedAttachVolume", "Multi-Attach error for volume \"pv-2\"", 40);
+                event(
+                    seen,
+                    "Pod/db-2",
+                    "FailedAttachVolume",
+                    "Multi-Attach error for volume \"pv-2\"",
+                    40,
+                );
             },
             miss: |seen| {
                 stop(seen, 2, waiting("ContainerCreating"));
-                event(seen, "Pod/db-2", "FailedAttachVolume", "Multi-Attach error for volume \"pv-2\"", 1200);
+                event(
+                    seen,
+                    "Pod/db-2",
+                    "FailedAttachVolume",
+                    "Multi-Attach error for volume \"pv-2\"",
+                    1200,
+                );
             },
         },
-        Case { rule: &rule::SCALED_TO_ZERO, base: single, hit: scale_to_zero, miss: |seen| remove(seen, 0) },
+        Case {
+            rule: &rule::SCALED_TO_ZERO,
+            base: single,
+            hit: scale_to_zero,
+            miss: |seen| remove(seen, 0),
+        },
         Case {
             rule: &rule::NO_PODS,
             base: healthy_galera,
@@ -147,7 +240,12 @@ pub(super) fn cases() -> Vec<Case> {
             base: healthy_galera,
             hit: |seen| init(seen, ContainerState::Terminated(end("Error", 1, 5))),
             miss: |seen| {
-                init(seen, ContainerState::Running { since: Some(at(-5)) });
+                init(
+                    seen,
+                    ContainerState::Running {
+                        since: Some(at(-5)),
+                    },
+                );
             },
         },
         Case {
@@ -156,7 +254,12 @@ pub(super) fn cases() -> Vec<Case> {
             hit: |seen| failed(seen, "Failed"),
             miss: |seen| failed(seen, "Running"),
         },
-        Case { rule: &rule::STARTING, base: single, hit: |seen| quiet(seen, 0), miss: |seen| slow_start(seen, 700) },
+        Case {
+            rule: &rule::STARTING,
+            base: single,
+            hit: |seen| quiet(seen, 0),
+            miss: |seen| slow_start(seen, 700),
+        },
         Case {
             rule: &rule::CANNOT_START,
             base: single,
@@ -197,23 +300,42 @@ pub(super) fn cases() -> Vec<Case> {
             hit: |seen| ended(seen, "Error", 600),
             miss: |seen| ended(seen, "Error", 7200),
         },
-        Case { rule: &rule::NOT_READY_SERVES, base: single, hit: |seen| unready(seen, 60), miss: |seen| unready(seen, 10) },
+        Case {
+            rule: &rule::NOT_READY_SERVES,
+            base: single,
+            hit: |seen| unready(seen, 60),
+            miss: |seen| unready(seen, 10),
+        },
         Case {
             rule: &rule::READY_DOES_NOT_SERVE,
             base: healthy_galera,
             hit: |seen| {
-                galera_of(seen, 1).status.cluster_status = crate::model::wsrep::ClusterStatus::NonPrimary;
+                galera_of(seen, 1).status.cluster_status =
+                    crate::model::wsrep::ClusterStatus::NonPrimary;
             },
-            miss: |seen| galera_of(seen, 1).status.local_state = crate::model::wsrep::LocalState::DonorDesynced,
+            miss: |seen| {
+                galera_of(seen, 1).status.local_state =
+                    crate::model::wsrep::LocalState::DonorDesynced
+            },
         },
-        Case { rule: &rule::STARTS_LONG, base: single, hit: |seen| slow_start(seen, 700), miss: |seen| slow_start(seen, 500) },
+        Case {
+            rule: &rule::STARTS_LONG,
+            base: single,
+            hit: |seen| slow_start(seen, 700),
+            miss: |seen| slow_start(seen, 500),
+        },
         Case {
             rule: &rule::SERVER_HANGS,
             base: single,
             hit: |seen| obstruct(seen, 0, Obstacle::Unresponsive),
             miss: |seen| hide(seen, 0, timed_out()),
         },
-        Case { rule: &rule::NODE_UNRESPONSIVE, base: healthy_galera, hit: dead_node, miss: |seen| hide(seen, 2, timed_out()) },
+        Case {
+            rule: &rule::NODE_UNRESPONSIVE,
+            base: healthy_galera,
+            hit: dead_node,
+            miss: |seen| hide(seen, 2, timed_out()),
+        },
         Case {
             rule: &rule::NODE_GONE,
             base: healthy_galera,
@@ -226,7 +348,8 @@ pub(super) fn cases() -> Vec<Case> {
             rule: &rule::NODE_NOT_READY,
             base: healthy_galera,
             hit: |seen| {
-                nodes(seen)[1].ready = NodeReady::No("KubeletNotReady: container runtime is down".to_owned());
+                nodes(seen)[1].ready =
+                    NodeReady::No("KubeletNotReady: container runtime is down".to_owned());
             },
             miss: |seen| nodes(seen)[1].cordoned = true,
         },
@@ -270,12 +393,18 @@ pub(super) fn cases() -> Vec<Case> {
             hit: |seen| rollout(seen, 0),
             miss: |seen| rollout(seen, 3),
         },
-        Case { rule: &rule::PARTITION_PAUSED, base: healthy_galera, hit: |seen| rollout(seen, 2), miss: |seen| rollout(seen, 1) },
+        Case {
+            rule: &rule::PARTITION_PAUSED,
+            base: healthy_galera,
+            hit: |seen| rollout(seen, 2),
+            miss: |seen| rollout(seen, 1),
+        },
         Case {
             rule: &rule::PARTITION_SET,
             base: healthy_galera,
             hit: |seen| {
-                seen.objects.stateful_set.update_strategy = UpdateStrategy::RollingUpdate { partition: 3 };
+                seen.objects.stateful_set.update_strategy =
+                    UpdateStrategy::RollingUpdate { partition: 3 };
             },
             miss: |seen| rollout(seen, 2),
         },
@@ -358,16 +487,22 @@ fn ended(seen: &mut Snapshot, reason: &str, ago: i64) {
 
 fn unready(seen: &mut Snapshot, age: i64) {
     pod_of(seen, 0).ready = false;
-    container_of(seen, 0).state = ContainerState::Running { since: Some(at(-age)) };
+    container_of(seen, 0).state = ContainerState::Running {
+        since: Some(at(-age)),
+    };
 }
 
 fn slow_start(seen: &mut Snapshot, age: i64) {
     quiet(seen, 0);
-    container_of(seen, 0).state = ContainerState::Running { since: Some(at(-age)) };
+    container_of(seen, 0).state = ContainerState::Running {
+        since: Some(at(-age)),
+    };
 }
 
 pub(super) fn dead_node(seen: &mut Snapshot) {
-    nodes(seen)[2].ready = NodeReady::Unresponsive { since: Some(at(-90)) };
+    nodes(seen)[2].ready = NodeReady::Unresponsive {
+        since: Some(at(-90)),
+    };
     hide(seen, 2, timed_out());
 }
 
@@ -389,7 +524,11 @@ fn a_dead_node_is_one_error_and_not_five() {
     }
     assert_eq!(alarms(&seen), ["MDB121", "MDB223"]);
     pod_of(&mut seen, 2).deletion = Some(at(-300));
-    assert_eq!(alarms(&seen), ["MDB121", "MDB223"], "its pod waits for its deletion");
+    assert_eq!(
+        alarms(&seen),
+        ["MDB121", "MDB223"],
+        "its pod waits for its deletion"
+    );
 }
 
 #[test]
@@ -397,8 +536,18 @@ fn an_ordered_start_names_the_pod_that_it_waits_for() {
     let mut seen = healthy_replication();
     crash(&mut seen, 1, "Error", 1);
     remove(&mut seen, 2);
-    let missing = verdict(&seen).findings.into_iter().find(|finding| finding.rule.code == "MDB103").unwrap();
-    assert!(missing.evidence.iter().any(|evidence| evidence.value.contains("waits until db-1 is Ready")), "{missing:?}");
+    let missing = verdict(&seen)
+        .findings
+        .into_iter()
+        .find(|finding| finding.rule.code == "MDB103")
+        .unwrap();
+    assert!(
+        missing
+            .evidence
+            .iter()
+            .any(|evidence| evidence.value.contains("waits until db-1 is Ready")),
+        "{missing:?}"
+    );
 }
 
 #[test]
@@ -412,8 +561,15 @@ fn a_server_that_runs_between_two_crashes_is_crash_looping() {
     assert_eq!(alarms(&seen), ["MDB109"], "one restart is no loop");
     let container = container_of(&mut seen, 0);
     container.restarts = 4;
-    container.last_end = Some(ContainerEnd { started: Some(at(-3600)), ..end("Error", 255, 40) });
-    assert_eq!(alarms(&seen), ["MDB109"], "a server that ran for an hour does not crash in a loop");
+    container.last_end = Some(ContainerEnd {
+        started: Some(at(-3600)),
+        ..end("Error", 255, 40)
+    });
+    assert_eq!(
+        alarms(&seen),
+        ["MDB109"],
+        "a server that ran for an hour does not crash in a loop"
+    );
 }
 
 #[test]
@@ -423,15 +579,22 @@ fn a_sidecar_that_fails_is_not_what_keeps_the_server_from_starting() {
     container_of(&mut seen, 2).state = waiting("CrashLoopBackOff");
     container_of(&mut seen, 2).last_end = Some(end("Error", 7, 5));
     let codes = codes(&seen);
-    assert!(codes.contains("MDB111") && !codes.contains("MDB107"), "{codes:?}");
+    assert!(
+        codes.contains("MDB111") && !codes.contains("MDB107"),
+        "{codes:?}"
+    );
 }
 
 #[test]
 fn a_container_that_runs_without_a_server_process_is_starting() {
     let mut seen = single();
-    member_of(&mut seen, 0).server = Fact::Unknown(Why::NotRunning("no mariadbd process runs in the container".to_owned()));
+    member_of(&mut seen, 0).server = Fact::Unknown(Why::NotRunning(
+        "no mariadbd process runs in the container".to_owned(),
+    ));
     files_of(&mut seen, 0).process = crate::model::disk::ServerProcess::None;
-    container_of(&mut seen, 0).state = ContainerState::Running { since: Some(at(-5)) };
+    container_of(&mut seen, 0).state = ContainerState::Running {
+        since: Some(at(-5)),
+    };
     pod_of(&mut seen, 0).ready = false;
     assert_eq!(alarms(&seen), ["MDB109"]);
 }
@@ -440,7 +603,11 @@ fn a_container_that_runs_without_a_server_process_is_starting() {
 fn a_process_stopped_by_a_signal_is_reported_even_after_a_timeout() {
     let mut seen = single();
     member_of(&mut seen, 0).server = Fact::Unknown(timed_out());
-    files_of(&mut seen, 0).process = crate::model::disk::ServerProcess::Running { pid: 1, state: 'T', listening: vec![3306] };
+    files_of(&mut seen, 0).process = crate::model::disk::ServerProcess::Running {
+        pid: 1,
+        state: 'T',
+        listening: vec![3306],
+    };
     assert_eq!(alarms(&seen), ["MDB120", "MDB118"]);
 }
 
@@ -455,5 +622,9 @@ fn ordinals_are_counted_from_the_first_one() {
     server_of(&mut seen, 3).gtid = crate::model::testing::gtids("0-10-3514", "0-10-3514");
     pod_of(&mut seen, 3).node = Some("node-2".to_owned());
     pod_of(&mut seen, 3).claims.clear();
-    assert_eq!(alarms(&seen), ["MDB137"], "the StatefulSet has no ordinal 0");
+    assert_eq!(
+        alarms(&seen),
+        ["MDB137"],
+        "the StatefulSet has no ordinal 0"
+    );
 }

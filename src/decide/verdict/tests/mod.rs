@@ -31,55 +31,115 @@ struct Case {
 }
 
 fn codes(seen: &Snapshot) -> BTreeSet<&'static str> {
-    verdict(seen).findings.iter().map(|finding| finding.rule.code).collect()
+    verdict(seen)
+        .findings
+        .iter()
+        .map(|finding| finding.rule.code)
+        .collect()
 }
 
 /// The codes of findings that are at least warnings.
 fn alarms(seen: &Snapshot) -> Vec<&'static str> {
-    let alarming = |finding: &crate::decide::finding::Finding| finding.rule.severity >= Severity::Warning;
-    verdict(seen).findings.iter().filter(|finding| alarming(finding)).map(|finding| finding.rule.code).collect()
+    let alarming =
+        |finding: &crate::decide::finding::Finding| finding.rule.severity >= Severity::Warning;
+    verdict(seen)
+        .findings
+        .iter()
+        .filter(|finding| alarming(finding))
+        .map(|finding| finding.rule.code)
+        .collect()
 }
 
 fn all_cases() -> Vec<Case> {
-    let first = [kubernetes::cases(), start::cases(), clients::cases(), galera::cases(), replication::cases()];
+    let first = [
+        kubernetes::cases(),
+        start::cases(),
+        clients::cases(),
+        galera::cases(),
+        replication::cases(),
+    ];
     let last = [services::cases(), storage::cases(), managers::cases()];
     first.into_iter().chain(last).flatten().collect()
 }
 
 #[test]
 fn every_rule_is_reported_in_its_case_and_not_in_a_similar_one() {
-    for Case { rule, base, hit, miss } in all_cases() {
+    for Case {
+        rule,
+        base,
+        hit,
+        miss,
+    } in all_cases()
+    {
         let (mut bad, mut good) = (base(), base());
         hit(&mut bad);
         miss(&mut good);
-        assert!(codes(&bad).contains(rule.code), "{} {} is not in {:#?}", rule.code, rule.title, verdict(&bad));
-        assert!(!codes(&good).contains(rule.code), "{} {} is in {:#?}", rule.code, rule.title, verdict(&good));
+        assert!(
+            codes(&bad).contains(rule.code),
+            "{} {} is not in {:#?}",
+            rule.code,
+            rule.title,
+            verdict(&bad)
+        );
+        assert!(
+            !codes(&good).contains(rule.code),
+            "{} {} is in {:#?}",
+            rule.code,
+            rule.title,
+            verdict(&good)
+        );
     }
 }
 
 #[test]
 fn every_rule_has_a_case() {
-    let covered: BTreeSet<&str> = all_cases().iter().map(|case| case.rule.code).chain(start::reasons()).collect();
+    let covered: BTreeSet<&str> = all_cases()
+        .iter()
+        .map(|case| case.rule.code)
+        .chain(start::reasons())
+        .collect();
     // Refusals of commands are not part of a verdict: they are tested with the operations and in tests/operations.rs.
     // An object without a set makes no snapshot: see `unmade`.
     let of_verdict = |code: &&str| {
-        !code.starts_with("MDB7") && !code.starts_with("MDB8") && *code != crate::decide::rules::managers::NO_SET.code
+        !code.starts_with("MDB7")
+            && !code.starts_with("MDB8")
+            && *code != crate::decide::rules::managers::NO_SET.code
     };
-    let dead: Vec<&str> =
-        catalog().iter().map(|rule| rule.code).filter(of_verdict).filter(|code| !covered.contains(code)).collect();
+    let dead: Vec<&str> = catalog()
+        .iter()
+        .map(|rule| rule.code)
+        .filter(of_verdict)
+        .filter(|code| !covered.contains(code))
+        .collect();
     assert_eq!(dead, Vec::<&str>::new(), "rules without a case");
 }
 
 #[test]
 fn findings_have_evidence_and_a_next_command() {
-    for Case { rule, base, hit, .. } in all_cases() {
+    for Case {
+        rule, base, hit, ..
+    } in all_cases()
+    {
         let mut seen = base();
         hit(&mut seen);
         for finding in verdict(&seen).findings {
             let code = finding.rule.code;
-            assert!(!finding.summary.is_empty() && !finding.summary.contains("  "), "{code} in {}: {finding:?}", rule.code);
-            assert!(!finding.evidence.is_empty(), "{code} has no evidence: {finding:?}");
-            assert!(finding.evidence.iter().all(|evidence| !evidence.value.is_empty()), "{code}: {finding:?}");
+            assert!(
+                !finding.summary.is_empty() && !finding.summary.contains("  "),
+                "{code} in {}: {finding:?}",
+                rule.code
+            );
+            assert!(
+                !finding.evidence.is_empty(),
+                "{code} has no evidence: {finding:?}"
+            );
+            assert!(
+                finding
+                    .evidence
+                    .iter()
+                    .all(|evidence| !evidence.value.is_empty()),
+                "{code}: {finding:?}"
+            );
             assert!(
                 finding.rule.severity == Severity::Info || !finding.next.is_empty(),
                 "{code} has no next command: {finding:?}"
@@ -109,14 +169,21 @@ fn hide(seen: &mut Snapshot, ordinal: u32, why: Why) {
 
 /// The container of one ordinal does not run: it is in this state.
 fn stop(seen: &mut Snapshot, ordinal: u32, state: ContainerState) {
-    hide(seen, ordinal, Why::NotRunning("the container does not run".to_owned()));
+    hide(
+        seen,
+        ordinal,
+        Why::NotRunning("the container does not run".to_owned()),
+    );
     pod_of(seen, ordinal).ready = false;
     container_of(seen, ordinal).ready = false;
     container_of(seen, ordinal).state = state;
 }
 
 fn waiting(reason: &str) -> ContainerState {
-    ContainerState::Waiting { reason: reason.to_owned(), message: "as the kubelet says".to_owned() }
+    ContainerState::Waiting {
+        reason: reason.to_owned(),
+        message: "as the kubelet says".to_owned(),
+    }
 }
 
 /// The container of one ordinal is crash-looping.
@@ -129,7 +196,13 @@ fn crash(seen: &mut Snapshot, ordinal: u32, reason: &str, exit_code: i32) {
 
 /// An end so many seconds before the check.
 fn end(reason: &str, exit_code: i32, ago: i64) -> ContainerEnd {
-    ContainerEnd { exit_code, signal: None, reason: reason.to_owned(), started: Some(at(-ago - 20)), at: Some(at(-ago)) }
+    ContainerEnd {
+        exit_code,
+        signal: None,
+        reason: reason.to_owned(),
+        started: Some(at(-ago - 20)),
+        at: Some(at(-ago)),
+    }
 }
 
 /// A moment so many seconds after the check.
@@ -141,7 +214,9 @@ fn at(seconds: i64) -> jiff::Timestamp {
 fn quiet(seen: &mut Snapshot, ordinal: u32) {
     obstruct(seen, ordinal, Obstacle::NoSocket);
     pod_of(seen, ordinal).ready = false;
-    container_of(seen, ordinal).state = ContainerState::Running { since: Some(at(-20)) };
+    container_of(seen, ordinal).state = ContainerState::Running {
+        since: Some(at(-20)),
+    };
 }
 
 /// The server of one ordinal cannot be queried; its files can be read.

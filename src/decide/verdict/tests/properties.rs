@@ -8,7 +8,9 @@ use crate::failure::Exit;
 use crate::model::fact::{Fact, Obstacle, Why};
 use crate::model::kubernetes::ContainerState;
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{cut_off, healthy_galera, healthy_replication, moment, silence, single, split_brain, zero_uuid};
+use crate::model::testing::{
+    cut_off, healthy_galera, healthy_replication, moment, silence, single, split_brain, zero_uuid,
+};
 
 use super::*;
 
@@ -37,7 +39,10 @@ fn reasons() -> Vec<Why> {
         Obstacle::Unresponsive,
         Obstacle::Tls,
     ];
-    let sql = obstacles.map(|obstacle| Why::NoSql { obstacle, message: "no".to_owned() });
+    let sql = obstacles.map(|obstacle| Why::NoSql {
+        obstacle,
+        message: "no".to_owned(),
+    });
     let others = [
         Why::NotAsked,
         Why::NotRunning("nothing runs".to_owned()),
@@ -51,7 +56,9 @@ fn reasons() -> Vec<Why> {
 /// Removes a fact from a check, or breaks a pod in it; the number selects how.
 fn damage(seen: &mut Snapshot, what: u32, ordinal: u32, why: &Why) {
     let several = seen.members.len() > 1;
-    let Some(member) = seen.members.get_mut(&crate::model::names::Ordinal(ordinal)) else { return };
+    let Some(member) = seen.members.get_mut(&crate::model::names::Ordinal(ordinal)) else {
+        return;
+    };
     match what {
         0 => member.server = Fact::Unknown(why.clone()),
         1 => member.files = Fact::Unknown(why.clone()),
@@ -65,10 +72,24 @@ fn damage(seen: &mut Snapshot, what: u32, ordinal: u32, why: &Why) {
         9 if several => {
             seen.members.remove(&crate::model::names::Ordinal(ordinal));
         }
-        10 if member.pod.as_ref().is_some_and(|pod| !pod.containers.is_empty()) => {
-            stop(seen, ordinal, ContainerState::Terminated(end("Error", 1, 3)));
+        10 if member
+            .pod
+            .as_ref()
+            .is_some_and(|pod| !pod.containers.is_empty()) =>
+        {
+            stop(
+                seen,
+                ordinal,
+                ContainerState::Terminated(end("Error", 1, 3)),
+            );
         }
-        11 if member.pod.as_ref().is_some_and(|pod| !pod.containers.is_empty()) => crash(seen, ordinal, "OOMKilled", 137),
+        11 if member
+            .pod
+            .as_ref()
+            .is_some_and(|pod| !pod.containers.is_empty()) =>
+        {
+            crash(seen, ordinal, "OOMKilled", 137)
+        }
         12 => seen.objects.stateful_set.replicas += 1,
         13 => seen.objects.stateful_set.start += 1,
         14 => silence(seen, ordinal),

@@ -9,7 +9,8 @@ use crate::model::replica::{IoThread, ServerError};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    channel, files_of, gtids, healthy_replication, in_a_ring, server, server_of, single, snapshot, snapshot_of_replicas,
+    channel, files_of, gtids, healthy_replication, in_a_ring, server, server_of, single, snapshot,
+    snapshot_of_replicas,
 };
 
 use super::*;
@@ -17,8 +18,18 @@ use super::*;
 pub(super) fn cases() -> Vec<Case> {
     let base = healthy_replication;
     vec![
-        Case { rule: &rule::NO_PRIMARY, base, hit: |seen| crash(seen, 0, "Error", 1), miss: |seen| crash(seen, 1, "Error", 1) },
-        Case { rule: &rule::PRIMARY_READ_ONLY, base, hit: |seen| server_of(seen, 0).read_only = true, miss: nothing },
+        Case {
+            rule: &rule::NO_PRIMARY,
+            base,
+            hit: |seen| crash(seen, 0, "Error", 1),
+            miss: |seen| crash(seen, 1, "Error", 1),
+        },
+        Case {
+            rule: &rule::PRIMARY_READ_ONLY,
+            base,
+            hit: |seen| server_of(seen, 0).read_only = true,
+            miss: nothing,
+        },
         Case {
             rule: &rule::TWO_WRITABLE,
             base,
@@ -28,16 +39,30 @@ pub(super) fn cases() -> Vec<Case> {
             },
             miss: |seen| server_of(seen, 2).read_only = false,
         },
-        Case { rule: &rule::INDEPENDENT, base: independent, hit: nothing, miss: |seen| *seen = single() },
+        Case {
+            rule: &rule::INDEPENDENT,
+            base: independent,
+            hit: nothing,
+            miss: |seen| *seen = single(),
+        },
         Case {
             rule: &rule::IO_STOPPED,
             base,
             hit: |seen| io_error(seen, 1595, "Relay log write failure"),
             miss: |seen| {
-                io_error(seen, 1236, "could not find next log; the first event 'bin.000002'");
+                io_error(
+                    seen,
+                    1236,
+                    "could not find next log; the first event 'bin.000002'",
+                );
             },
         },
-        Case { rule: &rule::SQL_STOPPED, base, hit: |seen| sql_error(seen, 1205), miss: |seen| sql_error(seen, 1062) },
+        Case {
+            rule: &rule::SQL_STOPPED,
+            base,
+            hit: |seen| sql_error(seen, 1205),
+            miss: |seen| sql_error(seen, 1062),
+        },
         Case {
             rule: &rule::PURGED,
             base,
@@ -50,18 +75,44 @@ pub(super) fn cases() -> Vec<Case> {
             },
             miss: diverged,
         },
-        Case { rule: &rule::DIVERGED, base, hit: diverged, miss: |seen| io_error(seen, 1236, "could not find next log") },
+        Case {
+            rule: &rule::DIVERGED,
+            base,
+            hit: diverged,
+            miss: |seen| io_error(seen, 1236, "could not find next log"),
+        },
         Case {
             rule: &rule::CREDENTIALS,
             base,
             hit: |seen| {
-                connecting(seen, Some((1045, "error connecting to master 'repl@db-0:3306' - Access denied for user 'repl'")));
+                connecting(
+                    seen,
+                    Some((
+                        1045,
+                        "error connecting to master 'repl@db-0:3306' - Access denied for user 'repl'",
+                    )),
+                );
             },
             miss: |seen| connecting(seen, Some((2003, "error connecting to master"))),
         },
-        Case { rule: &rule::OUT_OF_ORDER, base, hit: |seen| sql_error(seen, 1950), miss: |seen| sql_error(seen, 1205) },
-        Case { rule: &rule::DUPLICATE_KEY, base, hit: |seen| sql_error(seen, 1062), miss: |seen| sql_error(seen, 1032) },
-        Case { rule: &rule::ROW_MISSING, base, hit: |seen| sql_error(seen, 1032), miss: |seen| sql_error(seen, 1062) },
+        Case {
+            rule: &rule::OUT_OF_ORDER,
+            base,
+            hit: |seen| sql_error(seen, 1950),
+            miss: |seen| sql_error(seen, 1205),
+        },
+        Case {
+            rule: &rule::DUPLICATE_KEY,
+            base,
+            hit: |seen| sql_error(seen, 1062),
+            miss: |seen| sql_error(seen, 1032),
+        },
+        Case {
+            rule: &rule::ROW_MISSING,
+            base,
+            hit: |seen| sql_error(seen, 1032),
+            miss: |seen| sql_error(seen, 1062),
+        },
         Case {
             rule: &rule::STOPPED,
             base,
@@ -98,7 +149,12 @@ pub(super) fn cases() -> Vec<Case> {
                 replica(seen).lag_seconds = Some(3700);
             },
         },
-        Case { rule: &rule::CHAINED, base, hit: |seen| replica(seen).source_host = "db-1.db".to_owned(), miss: wrong_source },
+        Case {
+            rule: &rule::CHAINED,
+            base,
+            hit: |seen| replica(seen).source_host = "db-1.db".to_owned(),
+            miss: wrong_source,
+        },
         Case {
             rule: &rule::WRONG_SOURCE,
             base,
@@ -132,7 +188,12 @@ pub(super) fn cases() -> Vec<Case> {
                 replica(seen).source_server_id = 0;
             },
         },
-        Case { rule: &rule::RING, base, hit: |seen| server_of(seen, 0).channels = vec![channel(1, "0-10-3514")], miss: nothing },
+        Case {
+            rule: &rule::RING,
+            base,
+            hit: |seen| server_of(seen, 0).channels = vec![channel(1, "0-10-3514")],
+            miss: nothing,
+        },
         Case {
             rule: &rule::NOT_COMPARABLE,
             base,
@@ -149,7 +210,12 @@ pub(super) fn cases() -> Vec<Case> {
             },
             miss: |seen| server_of(seen, 2).gtid = gtids("0-10-3520", "0-10-3520"),
         },
-        Case { rule: &rule::WRITABLE_REPLICA, base, hit: |seen| server_of(seen, 2).read_only = false, miss: nothing },
+        Case {
+            rule: &rule::WRITABLE_REPLICA,
+            base,
+            hit: |seen| server_of(seen, 2).read_only = false,
+            miss: nothing,
+        },
         Case {
             rule: &rule::RESTARTS_WRITABLE,
             base,
@@ -174,7 +240,9 @@ pub(super) fn cases() -> Vec<Case> {
         Case {
             rule: &rule::NO_GTID,
             base,
-            hit: |seen| (1..3).for_each(|ordinal| server_of(seen, ordinal).channels[0].uses_gtid = false),
+            hit: |seen| {
+                (1..3).for_each(|ordinal| server_of(seen, ordinal).channels[0].uses_gtid = false)
+            },
             miss: |seen| replica(seen).uses_gtid = false,
         },
         Case {
@@ -225,7 +293,9 @@ pub(super) fn cases() -> Vec<Case> {
             base,
             hit: |seen| server_of(seen, 2).skips_errors = vec!["slave_skip_errors: ALL".to_owned()],
             // A primary has nothing to skip.
-            miss: |seen| server_of(seen, 0).skips_errors = vec!["slave_skip_errors: ALL".to_owned()],
+            miss: |seen| {
+                server_of(seen, 0).skips_errors = vec!["slave_skip_errors: ALL".to_owned()]
+            },
         },
         Case {
             rule: &rule::CIRCLE,
@@ -238,7 +308,9 @@ pub(super) fn cases() -> Vec<Case> {
             rule: &rule::LOST_GTID,
             base,
             hit: |seen| replica(seen).uses_gtid = false,
-            miss: |seen| (1..3).for_each(|ordinal| server_of(seen, ordinal).channels[0].uses_gtid = false),
+            miss: |seen| {
+                (1..3).for_each(|ordinal| server_of(seen, ordinal).channels[0].uses_gtid = false)
+            },
         },
         Case {
             rule: &rule::REPLICAS_ELSEWHERE,
@@ -251,13 +323,25 @@ pub(super) fn cases() -> Vec<Case> {
 
 /// A Service with these ready endpoints.
 fn writers_service(seen: &mut Snapshot, name: &str, pods: &[&str]) {
-    let (Fact::Known(services), Fact::Known(slices)) = (&mut seen.objects.services, &mut seen.objects.endpoint_slices) else {
+    let (Fact::Known(services), Fact::Known(slices)) = (
+        &mut seen.objects.services,
+        &mut seen.objects.endpoint_slices,
+    ) else {
         panic!("the Services are unknown");
     };
     let selector = BTreeMap::from([("app".to_owned(), "db".to_owned())]);
-    services.push(Service { name: name.to_owned(), headless: false, selector, ..Service::default() });
+    services.push(Service {
+        name: name.to_owned(),
+        headless: false,
+        selector,
+        ..Service::default()
+    });
     let endpoints = pods.iter().map(|pod| ((*pod).to_owned(), true)).collect();
-    slices.push(EndpointSlice { service: name.to_owned(), endpoints, ..EndpointSlice::default() });
+    slices.push(EndpointSlice {
+        service: name.to_owned(),
+        endpoints,
+        ..EndpointSlice::default()
+    });
 }
 
 /// The channel of db-2.
@@ -268,7 +352,10 @@ fn replica(seen: &mut Snapshot) -> &mut crate::model::replica::Channel {
 fn io_error(seen: &mut Snapshot, code: u32, text: &str) {
     let channel = replica(seen);
     channel.io = IoThread::No;
-    channel.io_error = Some(ServerError { code, text: text.to_owned() });
+    channel.io_error = Some(ServerError {
+        code,
+        text: text.to_owned(),
+    });
     channel.lag_seconds = None;
 }
 
@@ -278,14 +365,20 @@ fn sql_error(seen: &mut Snapshot, code: u32) {
 
 fn sql_error_of(channel: &mut crate::model::replica::Channel, code: u32) {
     channel.sql_running = false;
-    channel.sql_error = Some(ServerError { code, text: "Error on slave".to_owned() });
+    channel.sql_error = Some(ServerError {
+        code,
+        text: "Error on slave".to_owned(),
+    });
     channel.lag_seconds = None;
 }
 
 fn connecting(seen: &mut Snapshot, error: Option<(u32, &str)>) {
     let channel = replica(seen);
     channel.io = IoThread::Connecting;
-    channel.io_error = error.map(|(code, text)| ServerError { code, text: text.to_owned() });
+    channel.io_error = error.map(|(code, text)| ServerError {
+        code,
+        text: text.to_owned(),
+    });
     channel.lag_seconds = None;
 }
 
@@ -311,7 +404,10 @@ fn independent() -> Snapshot {
 /// db-1 was promoted while db-0 was down; db-2 replicates from it.
 fn failed_over() -> Snapshot {
     let mut seen = healthy_replication();
-    *server_of(&mut seen, 1) = Server { server_id: 11, ..server(1) };
+    *server_of(&mut seen, 1) = Server {
+        server_id: 11,
+        ..server(1)
+    };
     server_of(&mut seen, 1).gtid = gtids("0-11-3520", "0-10-3514");
     server_of(&mut seen, 1).gtid.binlog_state = "0-10-3514,0-11-3520".parse().unwrap();
     server_of(&mut seen, 2).channels = vec![channel(1, "0-11-3520")];
@@ -325,15 +421,27 @@ fn an_old_primary_that_comes_back_writable_is_a_second_primary_with_its_own_tran
     let mut seen = failed_over();
     server_of(&mut seen, 0).gtid.binlog_state = "0-10-3516".parse().unwrap();
     assert_eq!(alarms(&seen), ["MDB303", "MDB341"]);
-    let errant = verdict(&seen).findings.into_iter().find(|finding| finding.rule.code == "MDB341").unwrap();
-    assert!(errant.summary.contains("0-10-3515..3516"), "{}", errant.summary);
+    let errant = verdict(&seen)
+        .findings
+        .into_iter()
+        .find(|finding| finding.rule.code == "MDB341")
+        .unwrap();
+    assert!(
+        errant.summary.contains("0-10-3515..3516"),
+        "{}",
+        errant.summary
+    );
     assert_eq!(verdict(&seen).state, State::Critical);
 }
 
 #[test]
 fn a_replica_that_missed_a_failover_is_reported_although_its_threads_run() {
     let mut seen = failed_over();
-    *server_of(&mut seen, 0) = Server { read_only: true, channels: vec![channel(1, "0-11-3520")], ..server(0) };
+    *server_of(&mut seen, 0) = Server {
+        read_only: true,
+        channels: vec![channel(1, "0-11-3520")],
+        ..server(0)
+    };
     server_of(&mut seen, 0).gtid = gtids("0-11-3520", "0-11-3520");
     server_of(&mut seen, 0).gtid.binlog_state = "0-10-3514,0-11-3520".parse().unwrap();
     server_of(&mut seen, 0).binlog.logs_replicated = false;
@@ -350,7 +458,12 @@ fn a_read_only_primary_is_an_error_even_if_its_replicas_are_writable() {
     server_of(&mut seen, 0).read_only = true;
     assert_eq!(alarms(&seen), ["MDB302", "MDB342"]);
     let headline = verdict(&seen).headline;
-    assert!(headline.contains("db-0, the primary, is read-only, while its replicas accept writes (db-1 and db-2)"), "{headline}");
+    assert!(
+        headline.contains(
+            "db-0, the primary, is read-only, while its replicas accept writes (db-1 and db-2)"
+        ),
+        "{headline}"
+    );
 }
 
 #[test]
@@ -362,7 +475,10 @@ fn a_ring_is_one_finding() {
 fn writable_replicas_of_a_primary_elsewhere_are_not_primaries() {
     let mut seen = snapshot_of_replicas();
     assert_eq!(alarms(&seen), Vec::<&str>::new());
-    assert_eq!(verdict(&seen).headline, "Healthy: primary main.example.org outside of this StatefulSet, 2 of 2 replicas running");
+    assert_eq!(
+        verdict(&seen).headline,
+        "Healthy: primary main.example.org outside of this StatefulSet, 2 of 2 replicas running"
+    );
     (0..2).for_each(|ordinal| server_of(&mut seen, ordinal).read_only = false);
     assert_eq!(alarms(&seen), ["MDB342"]);
 }
@@ -419,8 +535,13 @@ fn the_only_service_that_selects_one_pod_is_for_writers() {
     let mut seen = healthy_replication();
     writers_service(&mut seen, "clients", &["db-1"]);
     assert!(!codes(&seen).contains("MDB351"));
-    let Fact::Known(services) = &mut seen.objects.services else { panic!("the Services are unknown") };
-    services[1].selector.insert("statefulset.kubernetes.io/pod-name".to_owned(), "db-1".to_owned());
+    let Fact::Known(services) = &mut seen.objects.services else {
+        panic!("the Services are unknown")
+    };
+    services[1].selector.insert(
+        "statefulset.kubernetes.io/pod-name".to_owned(),
+        "db-1".to_owned(),
+    );
     assert!(codes(&seen).contains("MDB351"));
 }
 
@@ -443,6 +564,9 @@ fn the_same_error_on_two_replicas_is_one_finding() {
     }
     let answer = verdict(&seen);
     assert_eq!(answer.findings.len(), 1);
-    assert_eq!(answer.findings[0].summary, "db-1 no longer applies: error 1062; likewise db-2");
+    assert_eq!(
+        answer.findings[0].summary,
+        "db-1 no longer applies: error 1062; likewise db-2"
+    );
     assert_eq!(answer.findings[0].pods, ["db-1", "db-2"]);
 }

@@ -12,8 +12,18 @@ use super::*;
 pub(super) fn cases() -> Vec<Case> {
     let base = healthy_galera;
     vec![
-        Case { rule: &rule::VOLUME_FILLING, base, hit: |seen| used(seen, 85), miss: |seen| used(seen, 84) },
-        Case { rule: &rule::VOLUME_FULL, base, hit: |seen| used(seen, 95), miss: |seen| used(seen, 94) },
+        Case {
+            rule: &rule::VOLUME_FILLING,
+            base,
+            hit: |seen| used(seen, 85),
+            miss: |seen| used(seen, 84),
+        },
+        Case {
+            rule: &rule::VOLUME_FULL,
+            base,
+            hit: |seen| used(seen, 95),
+            miss: |seen| used(seen, 94),
+        },
         Case {
             rule: &rule::CLAIM_DELETED,
             base,
@@ -30,7 +40,10 @@ pub(super) fn cases() -> Vec<Case> {
                 claims(seen).remove(1);
                 stop(seen, 1, waiting("ContainerCreating"));
             },
-            miss: |seen| seen.objects.claims = Fact::Unknown(Why::Forbidden("list persistentvolumeclaims".to_owned())),
+            miss: |seen| {
+                seen.objects.claims =
+                    Fact::Unknown(Why::Forbidden("list persistentvolumeclaims".to_owned()))
+            },
         },
         Case {
             rule: &rule::CLAIM_PENDING,
@@ -40,7 +53,12 @@ pub(super) fn cases() -> Vec<Case> {
                 pending(seen, "0/3 nodes are available: 3 Insufficient memory");
             },
         },
-        Case { rule: &rule::CLAIM_LOST, base, hit: |seen| claims(seen)[1].phase = "Lost".to_owned(), miss: nothing },
+        Case {
+            rule: &rule::CLAIM_LOST,
+            base,
+            hit: |seen| claims(seen)[1].phase = "Lost".to_owned(),
+            miss: nothing,
+        },
         Case {
             rule: &rule::LOST_WITH_POD,
             base,
@@ -63,7 +81,12 @@ pub(super) fn cases() -> Vec<Case> {
             },
             miss: |seen| seen.objects.stateful_set.deletion = Some(at(-5)),
         },
-        Case { rule: &rule::FLUSH_NOT_ONE, base, hit: |seen| server_of(seen, 1).flush_log_at_commit = 2, miss: nothing },
+        Case {
+            rule: &rule::FLUSH_NOT_ONE,
+            base,
+            hit: |seen| server_of(seen, 1).flush_log_at_commit = 2,
+            miss: nothing,
+        },
         Case {
             rule: &unseen::POD_UNRESPONSIVE,
             base,
@@ -74,15 +97,33 @@ pub(super) fn cases() -> Vec<Case> {
             rule: &unseen::EXEC_FORBIDDEN,
             base,
             hit: |seen| {
-                (0..3).for_each(|n| hide(seen, n, Why::Forbidden("create pods/exec in namespace shop".to_owned())));
+                (0..3).for_each(|n| {
+                    hide(
+                        seen,
+                        n,
+                        Why::Forbidden("create pods/exec in namespace shop".to_owned()),
+                    )
+                });
             },
-            miss: |seen| seen.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned())),
+            miss: |seen| {
+                seen.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()))
+            },
         },
-        obstacle(&unseen::WRONG_PASSWORD, |seen| obstruct(seen, 1, Obstacle::WrongPassword)),
-        obstacle(&unseen::NO_PASSWORD, |seen| obstruct(seen, 1, Obstacle::NoPassword)),
-        obstacle(&unseen::NO_CLIENT, |seen| obstruct(seen, 1, Obstacle::NoClient)),
-        obstacle(&unseen::TOO_MANY_CONNECTIONS, |seen| obstruct(seen, 1, Obstacle::AccountLimit)),
-        obstacle(&unseen::TLS_DISAGREES, |seen| obstruct(seen, 1, Obstacle::Tls)),
+        obstacle(&unseen::WRONG_PASSWORD, |seen| {
+            obstruct(seen, 1, Obstacle::WrongPassword)
+        }),
+        obstacle(&unseen::NO_PASSWORD, |seen| {
+            obstruct(seen, 1, Obstacle::NoPassword)
+        }),
+        obstacle(&unseen::NO_CLIENT, |seen| {
+            obstruct(seen, 1, Obstacle::NoClient)
+        }),
+        obstacle(&unseen::TOO_MANY_CONNECTIONS, |seen| {
+            obstruct(seen, 1, Obstacle::AccountLimit)
+        }),
+        obstacle(&unseen::TLS_DISAGREES, |seen| {
+            obstruct(seen, 1, Obstacle::Tls)
+        }),
         Case {
             rule: &unseen::NO_SOCKET,
             base,
@@ -104,7 +145,8 @@ pub(super) fn cases() -> Vec<Case> {
             rule: &unseen::FILES_UNREADABLE,
             base,
             hit: |seen| {
-                member_of(seen, 1).files = Fact::Unknown(Why::Failed("no data directory was found".to_owned()));
+                member_of(seen, 1).files =
+                    Fact::Unknown(Why::Failed("no data directory was found".to_owned()));
             },
             miss: |seen| hide(seen, 1, Why::Failed("the stream was cut".to_owned())),
         },
@@ -129,7 +171,12 @@ pub(super) fn cases() -> Vec<Case> {
 
 /// An obstacle to SQL, against another one.
 fn obstacle(rule: &'static Rule, hit: fn(&mut Snapshot)) -> Case {
-    Case { rule, base: healthy_galera, hit, miss: |seen| obstruct(seen, 1, Obstacle::Starting) }
+    Case {
+        rule,
+        base: healthy_galera,
+        hit,
+        miss: |seen| obstruct(seen, 1, Obstacle::Starting),
+    }
 }
 
 fn claims(seen: &mut Snapshot) -> &mut Vec<Claim> {
@@ -140,7 +187,11 @@ fn claims(seen: &mut Snapshot) -> &mut Vec<Claim> {
 }
 
 fn used(seen: &mut Snapshot, percent: u64) {
-    files_of(seen, 1).space = Space { total: 1000, used: percent * 10, available: 1000 - percent * 10 };
+    files_of(seen, 1).space = Space {
+        total: 1000,
+        used: percent * 10,
+        available: 1000 - percent * 10,
+    };
 }
 
 fn pending(seen: &mut Snapshot, reason: &str) {
@@ -153,7 +204,10 @@ fn pending(seen: &mut Snapshot, reason: &str) {
 
 #[test]
 fn a_pending_pvc_and_its_pending_pod_are_one_finding() {
-    for (reason, code) in [("pod has unbound immediate PersistentVolumeClaims", "MDB413"), ("3 Insufficient memory", "MDB105")] {
+    for (reason, code) in [
+        ("pod has unbound immediate PersistentVolumeClaims", "MDB413"),
+        ("3 Insufficient memory", "MDB105"),
+    ] {
         let mut seen = single();
         stop(&mut seen, 0, ContainerState::Unreported);
         pod_of(&mut seen, 0).unscheduled = Some(reason.to_owned());
@@ -169,7 +223,10 @@ fn a_doomed_volume_is_critical_and_the_next_command_saves_it() {
     let answer = verdict(&seen);
     assert_eq!(answer.state, crate::decide::verdict::State::Critical);
     let command = r#"["patch", "pv", "pv-0", "-p", "{\"spec\":{\"persistentVolumeReclaimPolicy\":\"Retain\"}}"]"#;
-    assert_eq!(format!("{:?}", answer.findings[0].next), format!("[Kubectl({command})]"));
+    assert_eq!(
+        format!("{:?}", answer.findings[0].next),
+        format!("[Kubectl({command})]")
+    );
 }
 
 #[test]
@@ -178,5 +235,8 @@ fn a_data_directory_below_its_mount_is_on_that_volume() {
     files_of(&mut seen, 0).datadir = "/var/lib/mysql/data".to_owned();
     assert!(!codes(&seen).contains("MDB421"));
     files_of(&mut seen, 0).datadir = "/var/lib/mysql-files".to_owned();
-    assert!(codes(&seen).contains("MDB421"), "no volume is mounted there");
+    assert!(
+        codes(&seen).contains("MDB421"),
+        "no volume is mounted there"
+    );
 }

@@ -5,7 +5,9 @@ use crate::decide::{exit, unobserved};
 use crate::failure::Exit;
 use crate::model::fact::{Fact, Obstacle, Why};
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{fixture, galera, healthy_galera, healthy_replication, moment, server_of, single};
+use crate::model::testing::{
+    fixture, galera, healthy_galera, healthy_replication, moment, server_of, single,
+};
 
 use super::*;
 
@@ -24,15 +26,33 @@ fn galera_118() -> Snapshot {
 #[test]
 fn healthy_clusters_have_no_warning() {
     for (seen, headline) in [
-        (healthy_galera(), "Healthy: 3 of 3 members Synced in one primary component"),
-        (galera_118(), "Healthy: 3 of 3 members Synced in one primary component"),
-        (moment(["three-n1", "three-n2", "three-n3"]), "Healthy: 3 of 3 members Synced in one primary component"),
-        (healthy_replication(), "Healthy: primary db-0, 2 of 2 replicas running"),
-        (single(), "Healthy: db-0 is the only server and accepts writes"),
+        (
+            healthy_galera(),
+            "Healthy: 3 of 3 members Synced in one primary component",
+        ),
+        (
+            galera_118(),
+            "Healthy: 3 of 3 members Synced in one primary component",
+        ),
+        (
+            moment(["three-n1", "three-n2", "three-n3"]),
+            "Healthy: 3 of 3 members Synced in one primary component",
+        ),
+        (
+            healthy_replication(),
+            "Healthy: primary db-0, 2 of 2 replicas running",
+        ),
+        (
+            single(),
+            "Healthy: db-0 is the only server and accepts writes",
+        ),
     ] {
         let answer = verdict(&seen);
         assert_eq!(alarms(&seen), Vec::<&str>::new(), "{answer:#?}");
-        assert_eq!((answer.state, answer.headline.as_str()), (State::Healthy, headline));
+        assert_eq!(
+            (answer.state, answer.headline.as_str()),
+            (State::Healthy, headline)
+        );
         assert_eq!(code(&seen, Some(Severity::Warning)), Exit::Ok);
     }
 }
@@ -43,8 +63,15 @@ fn the_worst_finding_comes_first_and_is_in_the_headline() {
     crash(&mut seen, 2, "Error", 1);
     server_of(&mut seen, 0).flush_log_at_commit = 2;
     let answer = verdict(&seen);
-    let severities: Vec<Severity> = answer.findings.iter().map(|finding| finding.rule.severity).collect();
-    assert!(severities.windows(2).all(|pair| pair[0] >= pair[1]), "{severities:?}");
+    let severities: Vec<Severity> = answer
+        .findings
+        .iter()
+        .map(|finding| finding.rule.severity)
+        .collect();
+    assert!(
+        severities.windows(2).all(|pair| pair[0] >= pair[1]),
+        "{severities:?}"
+    );
     assert!(
         answer
             .headline
@@ -63,11 +90,28 @@ fn exit_codes_are_worst_first() {
         code(&seen, fail_on)
     };
     let error = Some(Severity::Error);
-    assert_eq!(of(&|seen| crash(seen, 2, "Error", 1), error), Exit::Unhealthy);
-    assert_eq!(of(&|seen| crash(seen, 2, "Error", 1), None), Exit::Ok, "a pod that is down is observed");
-    assert_eq!(of(&|seen| hide(seen, 2, timed_out()), error), Exit::Unobserved);
-    assert_eq!(of(&|seen| obstruct(seen, 2, Obstacle::WrongPassword), error), Exit::Unobserved);
-    assert_eq!(of(&|seen| hide(seen, 2, timed_out()), Some(Severity::Info)), Exit::Unobserved, "9xx never lead to 3");
+    assert_eq!(
+        of(&|seen| crash(seen, 2, "Error", 1), error),
+        Exit::Unhealthy
+    );
+    assert_eq!(
+        of(&|seen| crash(seen, 2, "Error", 1), None),
+        Exit::Ok,
+        "a pod that is down is observed"
+    );
+    assert_eq!(
+        of(&|seen| hide(seen, 2, timed_out()), error),
+        Exit::Unobserved
+    );
+    assert_eq!(
+        of(&|seen| obstruct(seen, 2, Obstacle::WrongPassword), error),
+        Exit::Unobserved
+    );
+    assert_eq!(
+        of(&|seen| hide(seen, 2, timed_out()), Some(Severity::Info)),
+        Exit::Unobserved,
+        "9xx never lead to 3"
+    );
     let both = |seen: &mut Snapshot| {
         hide(seen, 1, timed_out());
         hide(seen, 2, forbidden());
@@ -78,8 +122,18 @@ fn exit_codes_are_worst_first() {
         crash(seen, 0, "Error", 1);
     };
     assert_eq!(of(&all, error), Exit::Unhealthy);
-    assert_eq!(of(&|seen| seen.objects.stateful_set.generation = 2, error), Exit::Ok, "a warning");
-    assert_eq!(of(&|seen| seen.objects.stateful_set.generation = 2, Some(Severity::Warning)), Exit::Unhealthy);
+    assert_eq!(
+        of(&|seen| seen.objects.stateful_set.generation = 2, error),
+        Exit::Ok,
+        "a warning"
+    );
+    assert_eq!(
+        of(
+            &|seen| seen.objects.stateful_set.generation = 2,
+            Some(Severity::Warning)
+        ),
+        Exit::Unhealthy
+    );
 }
 
 #[test]
@@ -117,5 +171,8 @@ fn a_cluster_of_which_nothing_runs_is_critical() {
     let mut seen = single();
     crash(&mut seen, 0, "Error", 1);
     assert_eq!(verdict(&seen).state, State::Critical);
-    assert_eq!(verdict(&seen).headline, "Critical: the server of db-0 is crash-looping (exit code 1, 5 restarts)");
+    assert_eq!(
+        verdict(&seen).headline,
+        "Critical: the server of db-0 is crash-looping (exit code 1, 5 restarts)"
+    );
 }

@@ -58,48 +58,79 @@ impl<'a> OperationMessages<'a> {
     #[must_use]
     pub fn of(target: &'a Target, intent: &Intent, flags: OwnFlags) -> Self {
         let words = Some(intent.words(&target.name));
-        Self { target, goal: intent.goal(), ordinal: intent.pod(), replicas: intent.members(), words, flags, task: None }
+        Self {
+            target,
+            goal: intent.goal(),
+            ordinal: intent.pod(),
+            replicas: intent.members(),
+            words,
+            flags,
+            task: None,
+        }
     }
 
     #[must_use]
     pub fn about(&self, task: &Task) -> Self {
-        Self { task: Some(task.clone()), ..self.clone() }
+        Self {
+            task: Some(task.clone()),
+            ..self.clone()
+        }
     }
 
     /// With the progress that the journal has now.
     #[must_use]
     pub fn as_in(&self, held: &Held<'_>) -> Self {
-        Self { task: held.operation().map(|operation| operation.task.clone()), ..self.clone() }
+        Self {
+            task: held.operation().map(|operation| operation.task.clone()),
+            ..self.clone()
+        }
     }
 
     /// Of an operation that was started before.
     #[must_use]
     pub fn of_operation(target: &'a Target, operation: &Operation, flags: OwnFlags) -> Self {
         let replicas = operation.task.members();
-        Self { target, goal: operation.goal, ordinal: operation.ordinal(), replicas, words: None, flags, task: None }
+        Self {
+            target,
+            goal: operation.goal,
+            ordinal: operation.ordinal(),
+            replicas,
+            words: None,
+            flags,
+            task: None,
+        }
     }
 }
 
 impl OperationMessages<'_> {
     fn line(&self, words: &str) -> String {
-        self.flags.line(&NextCommand::plugin(words), &self.target.namespace)
+        self.flags
+            .line(&NextCommand::plugin(words), &self.target.namespace)
     }
 
     /// The pod, or the whole cluster.
     #[must_use]
     pub fn subject(&self) -> String {
-        self.ordinal.map_or_else(|| self.target.name.clone(), |ordinal| ordinal.pod(&self.target.name))
+        self.ordinal.map_or_else(
+            || self.target.name.clone(),
+            |ordinal| ordinal.pod(&self.target.name),
+        )
     }
 
     fn typed(&self) -> String {
-        self.words.clone().unwrap_or_else(|| format!("{} {}", self.goal.verb(), self.subject()))
+        self.words
+            .clone()
+            .unwrap_or_else(|| format!("{} {}", self.goal.verb(), self.subject()))
     }
 
     /// `answers`: the response of the API server to each step.
     #[must_use]
     pub fn plan(&self, plan: &Plan, answers: Option<&[Option<String>]>) -> Planned {
         let pod = self.ordinal.map(|ordinal| ordinal.pod(&self.target.name));
-        Planned { pod, ..Planned::new(self.target, self.goal, plan, answers) }
+        Planned {
+            pod,
+            ..Planned::new(self.target, self.goal, plan, answers)
+        }
     }
 
     fn end(&self, outcome: &str, exit: Exit, message: impl Into<String>) -> Ended {
@@ -113,8 +144,9 @@ impl OperationMessages<'_> {
 
     #[must_use]
     pub fn reached(&self) -> OperationOutput {
-        self.volumes(VolumeOutcome::NothingToDo)
-            .unwrap_or_else(|| self.nothing(format!("there is nothing to do for {}", self.target.name)))
+        self.volumes(VolumeOutcome::NothingToDo).unwrap_or_else(|| {
+            self.nothing(format!("there is nothing to do for {}", self.target.name))
+        })
     }
 
     #[must_use]
@@ -124,23 +156,33 @@ impl OperationMessages<'_> {
 
     /// `answers`: the response of the API server to each step.
     #[must_use]
-    pub fn planned(&self, plan: &Plan, answers: Option<&[Option<Result<(), Denied>>]>) -> OperationOutput {
+    pub fn planned(
+        &self,
+        plan: &Plan,
+        answers: Option<&[Option<Result<(), Denied>>]>,
+    ) -> OperationOutput {
         let said = |answer: &Option<Result<(), Denied>>| {
             answer.as_ref().map(|answer| match answer {
                 Ok(()) => "accepted".to_owned(),
                 Err(denied) => Why::from(denied.clone()).to_string(),
             })
         };
-        let said: Option<Vec<Option<String>>> = answers.map(|answers| answers.iter().map(said).collect());
+        let said: Option<Vec<Option<String>>> =
+            answers.map(|answers| answers.iter().map(said).collect());
         let mut planned = self.plan(plan, said.as_deref());
         if let Some(failure) = answers.and_then(|answers| self.not_accepted(answers)) {
             planned.exit = failure.exit();
             // A request that belongs to no step has no line of its own.
-            if planned.steps.iter().all(|step| step.server.as_ref().is_none_or(|server| server == "accepted")) {
+            if planned.steps.iter().all(|step| {
+                step.server
+                    .as_ref()
+                    .is_none_or(|server| server == "accepted")
+            }) {
                 planned.notes.push(failure.message);
             }
         }
-        self.planned_volumes(plan, &planned).unwrap_or(OperationOutput::Planned(planned))
+        self.planned_volumes(plan, &planned)
+            .unwrap_or(OperationOutput::Planned(planned))
     }
 
     /// The end of a command whose plan the API server would reject.
@@ -162,8 +204,15 @@ impl OperationMessages<'_> {
     /// The failure for the first step that the API server would reject.
     #[must_use]
     pub fn not_accepted(&self, answers: &[Option<Result<(), Denied>>]) -> Option<Failure> {
-        let denied = answers.iter().flatten().find_map(|answer| answer.as_ref().err())?;
-        let kind = if matches!(denied, Denied::Forbidden(_)) { Kind::Forbidden } else { Kind::Other };
+        let denied = answers
+            .iter()
+            .flatten()
+            .find_map(|answer| answer.as_ref().err())?;
+        let kind = if matches!(denied, Denied::Forbidden(_)) {
+            Kind::Forbidden
+        } else {
+            Kind::Other
+        };
         if matches!(denied, Denied::Changed | Denied::Gone) {
             let text = format!(
                 "another client changed the objects of this {} during every check; this command changed nothing",
@@ -175,36 +224,61 @@ impl OperationMessages<'_> {
             return Some(Failure::new(kind, format!("{why}; nothing was changed")));
         }
         let why = Why::from(denied.clone());
-        let text = format!("the API server would not accept a step of this {}: {why}; nothing was changed", self.goal.verb());
-        Some(
-            Failure::new(kind, text).hint(format!("see which one: {}", self.line(&format!("{} --dry-run=server", self.typed())))),
-        )
+        let text = format!(
+            "the API server would not accept a step of this {}: {why}; nothing was changed",
+            self.goal.verb()
+        );
+        Some(Failure::new(kind, text).hint(format!(
+            "see which one: {}",
+            self.line(&format!("{} --dry-run=server", self.typed()))
+        )))
     }
 
     #[must_use]
     pub fn question(&self) -> String {
-        let to = self.replicas.map_or_else(String::new, |replicas| format!(" to {replicas}"));
+        let to = self
+            .replicas
+            .map_or_else(String::new, |replicas| format!(" to {replicas}"));
         let verb = self.goal.verb();
-        let verb = verb.strip_prefix("pvc ").map_or_else(|| capital(verb), |verb| format!("{} the PVCs of", capital(verb)));
-        format!("{verb} {}{to} in namespace {}?", self.subject(), self.target.namespace)
+        let verb = verb.strip_prefix("pvc ").map_or_else(
+            || capital(verb),
+            |verb| format!("{} the PVCs of", capital(verb)),
+        );
+        format!(
+            "{verb} {}{to} in namespace {}?",
+            self.subject(),
+            self.target.namespace
+        )
     }
 
     #[must_use]
     pub fn no_terminal(&self) -> OperationOutput {
-        let ended = self.end("notConfirmed", Exit::Refused, format!("{NO_TERMINAL} Nothing was changed."));
-        self.volumes(VolumeOutcome::NoTerminal).unwrap_or(OperationOutput::Ended(ended))
+        let ended = self.end(
+            "notConfirmed",
+            Exit::Refused,
+            format!("{NO_TERMINAL} Nothing was changed."),
+        );
+        self.volumes(VolumeOutcome::NoTerminal)
+            .unwrap_or(OperationOutput::Ended(ended))
     }
 
     #[must_use]
     pub fn declined(&self) -> OperationOutput {
         let ended = self.end("declined", Exit::Declined, "Nothing was changed.");
-        self.volumes(VolumeOutcome::Declined).unwrap_or(OperationOutput::Ended(ended))
+        self.volumes(VolumeOutcome::Declined)
+            .unwrap_or(OperationOutput::Ended(ended))
     }
 
     #[must_use]
     pub fn nothing_to_resume(target: &Target) -> OperationOutput {
         let message = format!("No operation on {} is unfinished.", target.name);
-        OperationOutput::Ended(Ended::new(target, "operation", "nothingToDo", Exit::Ok, message))
+        OperationOutput::Ended(Ended::new(
+            target,
+            "operation",
+            "nothingToDo",
+            Exit::Ok,
+            message,
+        ))
     }
 
     #[must_use]
@@ -220,12 +294,18 @@ impl OperationMessages<'_> {
 
     pub fn watches(&self, holder: Option<&Holder>, silence: Duration, out: &mut Styled) {
         let who = holder.map_or("another run", |holder| holder.who.as_str());
-        let text = format!("{who} may still be running it: checking the heartbeat for {} s", silence.as_secs());
+        let text = format!(
+            "{who} may still be running it: checking the heartbeat for {} s",
+            silence.as_secs()
+        );
         out.line(Label::Faint, text);
     }
 
     pub fn other_plan(&self, out: &mut Styled) {
-        out.line(Label::Warning, "The cluster has changed: this is not the plan that was confirmed before.");
+        out.line(
+            Label::Warning,
+            "The cluster has changed: this is not the plan that was confirmed before.",
+        );
     }
 
     /// # Errors
@@ -241,16 +321,28 @@ impl OperationMessages<'_> {
 
     #[must_use]
     pub fn stands_already(&self) -> OperationOutput {
-        let message = format!("The {} of {} is not running now.", self.goal.verb(), self.target.name);
-        OperationOutput::Ended(self.end("nothingToDo", Exit::Ok, message).next(self.resume()))
+        let message = format!(
+            "The {} of {} is not running now.",
+            self.goal.verb(),
+            self.target.name
+        );
+        OperationOutput::Ended(
+            self.end("nothingToDo", Exit::Ok, message)
+                .next(self.resume()),
+        )
     }
 
     #[must_use]
     pub fn asked_to_stop(&self, holder: &Holder) -> OperationOutput {
-        let message =
-            format!("{} is asked to stop the {} of {} after its current step.", holder.who, self.goal.verb(), self.target.name);
+        let message = format!(
+            "{} is asked to stop the {} of {} after its current step.",
+            holder.who,
+            self.goal.verb(),
+            self.target.name
+        );
         OperationOutput::Ended(
-            self.end("asked", Exit::Ok, message).next(self.line(&format!("operation show {}", self.target.name))),
+            self.end("asked", Exit::Ok, message)
+                .next(self.line(&format!("operation show {}", self.target.name))),
         )
     }
 
@@ -269,16 +361,27 @@ impl OperationMessages<'_> {
     /// A failure in the middle, with the state it leaves.
     #[must_use]
     pub fn failed(&self, failure: Failure, operation: Option<&Operation>) -> Failure {
-        let Some(operation) = operation else { return failure.and("nothing was changed") };
+        let Some(operation) = operation else {
+            return failure.and("nothing was changed");
+        };
         let last = operation.begun.last();
         let state = last.map_or_else(
             || "no step was started".to_owned(),
-            |begun| format!("the last started step: {}", operation.describe_step(&begun.id)),
+            |begun| {
+                format!(
+                    "the last started step: {}",
+                    operation.describe_step(&begun.id)
+                )
+            },
         );
         let ways = if operation.can_abort() {
             format!("continue: {}; undo: {}", self.resume(), self.abort())
         } else {
-            format!("continue: {}; or remove the lock and finish by hand: {}", self.resume(), self.give_up())
+            format!(
+                "continue: {}; or remove the lock and finish by hand: {}",
+                self.resume(),
+                self.give_up()
+            )
         };
         failure.and(&state).hint(ways)
     }
@@ -287,14 +390,23 @@ impl OperationMessages<'_> {
     #[must_use]
     pub fn waited(&self, why: &str, elapsed: Duration) -> OperationOutput {
         let name = &self.target.name;
-        let message = format!("Waited for {} s without success: {why}. Nothing was changed.", elapsed.as_secs());
-        OperationOutput::Ended(self.end("timedOut", Exit::TimedOut, message).next(self.line(&format!("status {name}"))))
+        let message = format!(
+            "Waited for {} s without success: {why}. Nothing was changed.",
+            elapsed.as_secs()
+        );
+        OperationOutput::Ended(
+            self.end("timedOut", Exit::TimedOut, message)
+                .next(self.line(&format!("status {name}"))),
+        )
     }
 
     /// The cluster may get ready by itself, and the command would only wait.
     #[must_use]
     pub fn would_wait(&self, why: &str, limit: Duration) -> OperationOutput {
-        let message = format!("The command would only wait, up to {} s: {why}.", limit.as_secs());
+        let message = format!(
+            "The command would only wait, up to {} s: {why}.",
+            limit.as_secs()
+        );
         OperationOutput::Ended(self.end("wouldWait", Exit::Ok, message))
     }
 
@@ -302,12 +414,23 @@ impl OperationMessages<'_> {
     #[must_use]
     pub fn left_open(&self, begun: &[String]) -> OperationOutput {
         let (name, verb) = (&self.target.name, self.goal.verb());
-        let ended = self.end("declined", Exit::Declined, format!("Nothing more was done. The {verb} of {name} is unfinished."));
-        OperationOutput::Ended(ended.begun(begun.to_vec()).next(self.resume()).next(self.abort()))
+        let ended = self.end(
+            "declined",
+            Exit::Declined,
+            format!("Nothing more was done. The {verb} of {name} is unfinished."),
+        );
+        OperationOutput::Ended(
+            ended
+                .begun(begun.to_vec())
+                .next(self.resume())
+                .next(self.abort()),
+        )
     }
 }
 
 fn capital(word: &str) -> String {
     let mut letters = word.chars();
-    letters.next().map_or_else(String::new, |first| first.to_uppercase().collect::<String>() + letters.as_str())
+    letters.next().map_or_else(String::new, |first| {
+        first.to_uppercase().collect::<String>() + letters.as_str()
+    })
 }

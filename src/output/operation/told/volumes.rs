@@ -12,7 +12,9 @@ use super::{NO_TERMINAL, OperationMessages, OperationOutput, Planned};
 
 impl OperationMessages<'_> {
     fn report(&self, outcome: VolumeOutcome, why: Option<&str>) -> Option<VolumeReport> {
-        self.task.as_ref()?.volume_report(&self.target.name, outcome, why)
+        self.task
+            .as_ref()?
+            .volume_report(&self.target.name, outcome, why)
     }
 
     fn change(&self, report: &VolumeReport) -> VolumeChange {
@@ -27,17 +29,37 @@ impl OperationMessages<'_> {
         Some(OperationOutput::Volumes(self.change(&report)))
     }
 
-    pub(super) fn planned_volumes(&self, plan: &Plan, planned: &Planned) -> Option<OperationOutput> {
-        let outcome = if planned.exit == Exit::Ok { VolumeOutcome::Planned } else { VolumeOutcome::Denied };
-        let mut change = self.change(&self.report(outcome, None)?).exiting(planned.exit);
-        for (step, answer) in
-            plan.steps.iter().zip(&planned.steps).filter_map(|(step, shown)| Some((step, shown.server.as_ref()?)))
+    pub(super) fn planned_volumes(
+        &self,
+        plan: &Plan,
+        planned: &Planned,
+    ) -> Option<OperationOutput> {
+        let outcome = if planned.exit == Exit::Ok {
+            VolumeOutcome::Planned
+        } else {
+            VolumeOutcome::Denied
+        };
+        let mut change = self
+            .change(&self.report(outcome, None)?)
+            .exiting(planned.exit);
+        for (step, answer) in plan
+            .steps
+            .iter()
+            .zip(&planned.steps)
+            .filter_map(|(step, shown)| Some((step, shown.server.as_ref()?)))
         {
-            if let Some(volume) = change.volumes.iter_mut().find(|volume| step.act.claim() == Some(&volume.name)) {
+            if let Some(volume) = change
+                .volumes
+                .iter_mut()
+                .find(|volume| step.act.claim() == Some(&volume.name))
+            {
                 volume.server = Some(answer.clone());
             }
             if answer != "accepted" {
-                change.message = format!("The API server would reject the step \"{}\": {answer}. Nothing was changed.", step.id);
+                change.message = format!(
+                    "The API server would reject the step \"{}\": {answer}. Nothing was changed.",
+                    step.id
+                );
             }
         }
         Some(OperationOutput::Volumes(change))
@@ -49,26 +71,42 @@ impl OperationMessages<'_> {
         let (name, done) = (&self.target.name, self.report(VolumeOutcome::Done, None)?);
         let unfinished = |outcome, why: &str| {
             let mut report = self.report(outcome, Some(why))?;
-            report.next.push(NextCommand::plugin(&format!("operation resume {name}")));
+            report
+                .next
+                .push(NextCommand::plugin(&format!("operation resume {name}")));
             Some(report)
         };
         let report = match end {
             OperationEnd::Done { .. } => done,
             OperationEnd::Stopped { .. } => {
-                let failure = Failure::new(Kind::Interrupted, format!("interrupted: {}", done.message));
-                return Some(Err(failure.hint(format!("continue: {}; end it: {}", self.resume(), self.abort()))));
+                let failure =
+                    Failure::new(Kind::Interrupted, format!("interrupted: {}", done.message));
+                return Some(Err(failure.hint(format!(
+                    "continue: {}; end it: {}",
+                    self.resume(),
+                    self.abort()
+                ))));
             }
             OperationEnd::Refused(refusal) => return Some(Ok(self.stopped(refusal))),
             OperationEnd::TakenOver => {
-                let refusal =
-                    Refusal::new(&CHANGED_MEANWHILE, format!("another operation on {name} has begun since this command did"));
-                return Some(Ok(self.stopped(&refusal.plugin(&format!("operation show {name}")))));
+                let refusal = Refusal::new(
+                    &CHANGED_MEANWHILE,
+                    format!("another operation on {name} has begun since this command did"),
+                );
+                return Some(Ok(
+                    self.stopped(&refusal.plugin(&format!("operation show {name}")))
+                ));
             }
-            OperationEnd::TimedOut { waiting_for } => {
-                unfinished(VolumeOutcome::TimedOut, &format!("time limit exceeded: {waiting_for}"))?
+            OperationEnd::TimedOut { waiting_for } => unfinished(
+                VolumeOutcome::TimedOut,
+                &format!("time limit exceeded: {waiting_for}"),
+            )?,
+            OperationEnd::Failed(failure) if failure.kind == Kind::Other => {
+                unfinished(VolumeOutcome::Failed, &failure.message)?
             }
-            OperationEnd::Failed(failure) if failure.kind == Kind::Other => unfinished(VolumeOutcome::Failed, &failure.message)?,
-            OperationEnd::Failed(_) | OperationEnd::Changed(_) | OperationEnd::OnHold { .. } => return None,
+            OperationEnd::Failed(_) | OperationEnd::Changed(_) | OperationEnd::OnHold { .. } => {
+                return None;
+            }
         };
         Some(Ok(OperationOutput::Volumes(self.change(&report))))
     }
@@ -78,7 +116,9 @@ impl OperationMessages<'_> {
             return self.refused(refusal, false);
         };
         report.rule = Some(refusal.rule);
-        report.next.retain(|command| !refusal.by_hand.contains(command));
+        report
+            .next
+            .retain(|command| !refusal.by_hand.contains(command));
         report.next.splice(0..0, refusal.by_hand.clone());
         OperationOutput::Volumes(self.change(&report))
     }

@@ -53,8 +53,13 @@ impl Built {
     }
 
     fn find(&self, name: &str, is_test: bool) -> Result<&Path> {
-        let found = self.0.iter().find(|program| program.name == name && program.is_test == is_test);
-        found.map(|program| program.path.as_path()).with_context(|| format!("cargo has built no program {name}."))
+        let found = self
+            .0
+            .iter()
+            .find(|program| program.name == name && program.is_test == is_test);
+        found
+            .map(|program| program.path.as_path())
+            .with_context(|| format!("cargo has built no program {name}."))
     }
 }
 
@@ -62,7 +67,10 @@ impl Built {
 pub fn cargo(args: &[&str]) -> Command {
     // `cargo run` names the cargo that runs this.
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(args).current_dir(workspace()).stdin(Stdio::null());
+    cargo
+        .args(args)
+        .current_dir(workspace())
+        .stdin(Stdio::null());
     cargo
 }
 
@@ -80,8 +88,14 @@ pub fn build(args: &[&str]) -> Result<Built> {
     let mut built = Vec::new();
     for line in BufReader::new(stdout).lines() {
         let message: Message = serde_json::from_str(&line?)?;
-        if let (Some(path), Some(target), Some(profile)) = (message.executable, message.target, message.profile) {
-            built.push(Program { name: target.name, is_test: profile.test, path });
+        if let (Some(path), Some(target), Some(profile)) =
+            (message.executable, message.target, message.profile)
+        {
+            built.push(Program {
+                name: target.name,
+                is_test: profile.test,
+                path,
+            });
         }
     }
     if !child.wait()?.success() {

@@ -98,12 +98,18 @@ pub fn run(bed: &Bed, args: &Args) -> Result<ExitCode> {
 /// # Errors
 /// One sentence about what does not work.
 pub fn ready(bed: &Bed, source: Source, progress: &Progress) -> Result<PathBuf> {
-    let options = Options { operator: source == Source::Operator, progress: progress.clone(), ..Options::default() };
+    let options = Options {
+        operator: source == Source::Operator,
+        progress: progress.clone(),
+        ..Options::default()
+    };
     let plugin = std::thread::scope(|scope| {
         // Each of the two leaves a core idle now and then.
         let built = scope.spawn(|| plugin(Profile::Dev, progress));
         bed.up(&options)?;
-        built.join().map_err(|_| anyhow::anyhow!("The build of the plugin panicked."))?
+        built
+            .join()
+            .map_err(|_| anyhow::anyhow!("The build of the plugin panicked."))?
     })?;
     create(bed, source)?;
     let (namespace, from) = (source.namespace(), source.spoken());
@@ -138,10 +144,14 @@ fn plugin(profile: Profile, progress: &Progress) -> Result<PathBuf> {
         Profile::Dev => ("dev", 330),
         Profile::Release => ("release", 220),
     };
-    progress.during("building the plugin", Some(Duration::from_secs(usual)), |_| {
-        let built = build(&["build", "--profile", name, "--package=kubectl-mariadb"])?;
-        built.program("kubectl-mariadb").map(Path::to_owned)
-    })
+    progress.during(
+        "building the plugin",
+        Some(Duration::from_secs(usual)),
+        |_| {
+            let built = build(&["build", "--profile", name, "--package=kubectl-mariadb"])?;
+            built.program("kubectl-mariadb").map(Path::to_owned)
+        },
+    )
 }
 
 fn own_cluster(plugin: &Path, args: &Args) -> Result<ExitCode> {
@@ -154,19 +164,33 @@ fn own_cluster(plugin: &Path, args: &Args) -> Result<ExitCode> {
         status.arg("--context").arg(context);
     }
     let ended = status.status().context("The plugin cannot be started")?;
-    println!("\nThe plugin is {}; copy it to a folder of your PATH and say `kubectl mariadb --help`.", plugin.display());
+    println!(
+        "\nThe plugin is {}; copy it to a folder of your PATH and say `kubectl mariadb --help`.",
+        plugin.display()
+    );
     Ok(code_of(ended))
 }
 
 /// Applies the cluster; what is there already stays as it is.
 fn create(bed: &Bed, source: Source) -> Result<()> {
     let namespace = source.namespace();
-    let secrets = Secrets { root: password()?, writer: password()?, replication: password()? };
-    let mut objects = vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})];
+    let secrets = Secrets {
+        root: password()?,
+        writer: password()?,
+        replication: password()?,
+    };
+    let mut objects =
+        vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})];
     objects.extend(source.shape().objects(&secrets));
     // The passwords of a running cluster must not change under it.
-    let (new, rest): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| object["kind"] == "Secret");
-    for (verb, items, may_exist) in [("apply", &rest[..1], false), ("create", &new[..], true), ("apply", &rest[1..], false)] {
+    let (new, rest): (Vec<_>, Vec<_>) = objects
+        .into_iter()
+        .partition(|object| object["kind"] == "Secret");
+    for (verb, items, may_exist) in [
+        ("apply", &rest[..1], false),
+        ("create", &new[..], true),
+        ("apply", &rest[1..], false),
+    ] {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items}).to_string();
         let args = [verb, "--namespace", namespace, "--filename=-"];
         match bed::command::output_of_input(&mut bed.kubectl(&args), &list) {
@@ -185,12 +209,19 @@ fn password() -> Result<String> {
 }
 
 fn code_of(status: std::process::ExitStatus) -> ExitCode {
-    status.code().and_then(|code| u8::try_from(code).ok()).map_or(ExitCode::FAILURE, ExitCode::from)
+    status
+        .code()
+        .and_then(|code| u8::try_from(code).ok())
+        .map_or(ExitCode::FAILURE, ExitCode::from)
 }
 
 fn print_next_steps(bed: &Bed, namespace: &str) {
     let name = bed.layout().name();
-    let cargo_bed = if name == "bed" { String::from("cargo bed") } else { format!("cargo bed --name {name}") };
+    let cargo_bed = if name == "bed" {
+        String::from("cargo bed")
+    } else {
+        format!("cargo bed --name {name}")
+    };
     println!(
         "
 Next steps:

@@ -23,7 +23,10 @@ pub fn run(bed: &Bed, words: &[String]) -> Result<()> {
             command
         }
         None => {
-            eprintln!("A shell in the bed {}; `exit` leaves it.", bed.layout().name());
+            eprintln!(
+                "A shell in the bed {}; `exit` leaves it.",
+                bed.layout().name()
+            );
             Command::new(&shell)
         }
     };
@@ -43,7 +46,10 @@ pub fn equip(command: &mut Command, bed: &Bed, plugin: Option<&Path>) -> Result<
     let inherited = env::var_os("PATH").unwrap_or_default();
     path.extend(env::split_paths(&inherited));
     let path: OsString = env::join_paths(path)?;
-    command.env("PATH", path).env("KUBECONFIG", bed.kubeconfig()).env("BED", bed.layout().name());
+    command
+        .env("PATH", path)
+        .env("KUBECONFIG", bed.kubeconfig())
+        .env("BED", bed.layout().name());
     Ok(())
 }
 
@@ -55,7 +61,12 @@ fn newest_plugin() -> Option<PathBuf> {
         .into_iter()
         .map(|profile| target.join(profile))
         .filter_map(|folder| {
-            let built = folder.join("kubectl-mariadb").metadata().ok()?.modified().ok()?;
+            let built = folder
+                .join("kubectl-mariadb")
+                .metadata()
+                .ok()?
+                .modified()
+                .ok()?;
             Some((built, folder))
         })
         .max()

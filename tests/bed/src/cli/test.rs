@@ -55,7 +55,11 @@ impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Count { passed, failed, .. } = self.count;
         let took = spoken(self.took);
-        write!(f, "{:34} {passed:>5} passed {failed:>4} failed {took:>14}", self.tier)?;
+        write!(
+            f,
+            "{:34} {passed:>5} passed {failed:>4} failed {took:>14}",
+            self.tier
+        )?;
         match &self.broken {
             Some(why) => write!(f, "   {why}"),
             None => Ok(()),
@@ -73,7 +77,15 @@ pub fn run(bed: &Bed, args: &Args) -> Result<ExitCode> {
     let mut outcomes = Vec::new();
     if args.filter.is_empty() {
         outcomes.push(tier("formatting", || check(&["fmt", "--all", "--check"])));
-        outcomes.push(tier("lints", || check(&["clippy", "--quiet", "--all-targets", "--", "--deny=warnings"])));
+        outcomes.push(tier("lints", || {
+            check(&[
+                "clippy",
+                "--quiet",
+                "--all-targets",
+                "--",
+                "--deny=warnings",
+            ])
+        }));
     }
     let mut built = None;
     outcomes.push(tier("build", || {
@@ -82,13 +94,24 @@ pub fn run(bed: &Bed, args: &Args) -> Result<ExitCode> {
         Ok(Count::default())
     }));
     if let Some(built) = &built {
-        outcomes.push(tier("tiers 1 and 2: hermetic", || counted(cargo(&["quick"]).args(&args.filter))));
-        let api_only = Options { api_only: true, ..Options::default() };
-        outcomes.push(tier("tier 3: API server without nodes", || on_bed(&api, &api_only, &["api"], built, args)));
-        outcomes.push(tier("tier 4: the bed", || on_bed(bed, &Options::default(), &["images", "e2e"], built, args)));
+        outcomes.push(tier("tiers 1 and 2: hermetic", || {
+            counted(cargo(&["quick"]).args(&args.filter))
+        }));
+        let api_only = Options {
+            api_only: true,
+            ..Options::default()
+        };
+        outcomes.push(tier("tier 3: API server without nodes", || {
+            on_bed(&api, &api_only, &["api"], built, args)
+        }));
+        outcomes.push(tier("tier 4: the bed", || {
+            on_bed(bed, &Options::default(), &["images", "e2e"], built, args)
+        }));
     }
     if args.all {
-        outcomes.push(tier("docs/reliability.md", || reliability::update(bed.layout().root()).map(|()| Count::default())));
+        outcomes.push(tier("docs/reliability.md", || {
+            reliability::update(bed.layout().root()).map(|()| Count::default())
+        }));
     }
     Ok(summary(bed, &outcomes, began.elapsed()))
 }
@@ -98,23 +121,39 @@ fn summary(bed: &Bed, outcomes: &[Outcome], took: Duration) -> ExitCode {
     for outcome in outcomes {
         println!("{outcome}");
     }
-    let count = outcomes.iter().fold(Count::default(), |sum, outcome| sum.and(outcome.total()));
+    let count = outcomes
+        .iter()
+        .fold(Count::default(), |sum, outcome| sum.and(outcome.total()));
     if count.failed > 0 {
         let kept = bed.layout().root().join("kept");
-        println!("Logs of failed tests of the bed are kept in {}.", kept.display());
+        println!(
+            "Logs of failed tests of the bed are kept in {}.",
+            kept.display()
+        );
     }
     if count.ignored > 0 {
-        println!("{} trials are left; the same command continues with them.", count.ignored);
+        println!(
+            "{} trials are left; the same command continues with them.",
+            count.ignored
+        );
     }
     println!("All of it took {}.", spoken(took));
     // The last line stands alone, so that whatever runs this can read it.
     println!("{} passed, {} failed", count.passed, count.failed);
-    if count.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if count.failed == 0 {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 impl Count {
     const fn and(self, other: Self) -> Self {
-        Self { passed: self.passed + other.passed, failed: self.failed + other.failed, ignored: self.ignored + other.ignored }
+        Self {
+            passed: self.passed + other.passed,
+            failed: self.failed + other.failed,
+            ignored: self.ignored + other.ignored,
+        }
     }
 }
 
@@ -122,7 +161,10 @@ impl Outcome {
     /// A tier that broke counts as one more failure.
     fn total(&self) -> Count {
         let failed = u32::from(self.broken.is_some());
-        self.count.and(Count { failed, ..Count::default() })
+        self.count.and(Count {
+            failed,
+            ..Count::default()
+        })
     }
 }
 
@@ -137,27 +179,45 @@ fn tier(tier: &'static str, work: impl FnOnce() -> Result<Count>) -> Outcome {
         eprintln!("bed: {why}");
     }
     let took = began.elapsed();
-    Outcome { tier, count, broken, took }
+    Outcome {
+        tier,
+        count,
+        broken,
+        took,
+    }
 }
 
 /// One check that passes or fails as a whole.
 fn check(args: &[&str]) -> Result<Count> {
     let status = cargo(args).status().context("cargo cannot be started")?;
     let (passed, failed) = if status.success() { (1, 0) } else { (0, 1) };
-    Ok(Count { passed, failed, ..Count::default() })
+    Ok(Count {
+        passed,
+        failed,
+        ..Count::default()
+    })
 }
 
 /// The test programs `names`, run on `bed`, which is left as it was found: up or down. It stays down if no test matches.
 /// A bed without controllers starts empty: there nothing that an interrupted run left is ever deleted.
-fn on_bed(bed: &Bed, options: &Options, names: &[&str], built: &Built, args: &Args) -> Result<Count> {
+fn on_bed(
+    bed: &Bed,
+    options: &Options,
+    names: &[&str],
+    built: &Built,
+    args: &Args,
+) -> Result<Count> {
     let plugin = built.program("kubectl-mariadb")?;
     let mut tests = Vec::new();
     for name in names {
         let mut test = Command::new(built.test(name)?);
-        test.env("BED", bed.layout().name()).env(BINARY, plugin).args(&args.filter);
+        test.env("BED", bed.layout().name())
+            .env(BINARY, plugin)
+            .args(&args.filter);
         if *name == "e2e" {
             test.arg("--clusters").arg(args.clusters.to_string());
-            test.args(args.all.then_some("--all")).args(args.fresh.then_some("--fresh"));
+            test.args(args.all.then_some("--all"))
+                .args(args.fresh.then_some("--fresh"));
             if let Some(limit) = args.within {
                 test.arg("--within").arg(limit.to_string());
             }
@@ -190,12 +250,17 @@ fn lists_any(test: &mut Command) -> Result<bool> {
         list.env(name, value.unwrap_or_default());
     }
     let listed = list.output().context("The tests cannot be started")?;
-    Ok(String::from_utf8_lossy(&listed.stdout).lines().any(|line| line.ends_with(": test")))
+    Ok(String::from_utf8_lossy(&listed.stdout)
+        .lines()
+        .any(|line| line.ends_with(": test")))
 }
 
 /// Runs tests, shows what they print, and adds up their results.
 fn counted(test: &mut Command) -> Result<Count> {
-    let mut child = test.stdout(Stdio::piped()).spawn().context("The tests cannot be started")?;
+    let mut child = test
+        .stdout(Stdio::piped())
+        .spawn()
+        .context("The tests cannot be started")?;
     let stdout = child.stdout.take().context("The tests have no output")?;
     let mut sum = Count::default();
     for line in BufReader::new(stdout).lines() {
@@ -205,7 +270,10 @@ fn counted(test: &mut Command) -> Result<Count> {
     }
     let status = child.wait()?;
     // They did not build, or ended before they could say how many failed.
-    anyhow::ensure!(status.success() || sum.failed > 0, "The tests ended with {status}.");
+    anyhow::ensure!(
+        status.success() || sum.failed > 0,
+        "The tests ended with {status}."
+    );
     Ok(sum)
 }
 
@@ -213,7 +281,9 @@ fn counted(test: &mut Command) -> Result<Count> {
 fn result(line: &str) -> Option<Count> {
     let counts = line.strip_prefix("test result: ")?;
     let before = |word: &str| {
-        let mut words = counts.split([' ', ';', '.']).filter(|word| !word.is_empty());
+        let mut words = counts
+            .split([' ', ';', '.'])
+            .filter(|word| !word.is_empty());
         let mut last = "";
         words
             .find_map(|next| {
@@ -227,7 +297,11 @@ fn result(line: &str) -> Option<Count> {
             .parse()
             .ok()
     };
-    Some(Count { passed: before("passed")?, failed: before("failed")?, ignored: before("ignored")? })
+    Some(Count {
+        passed: before("passed")?,
+        failed: before("failed")?,
+        ignored: before("ignored")?,
+    })
 }
 
 #[cfg(test)]

@@ -24,14 +24,24 @@ pub fn is_there() -> bool {
 pub fn install(packages: &[String], programs: &[&str], place: &Path, step: &Step) -> Result<()> {
     let (root, environment) = (place.join("root"), place.join("environment"));
     let mut command = Command::new(MICROMAMBA);
-    command.args(["create", "--yes", "--override-channels", "--channel", "conda-forge", "--root-prefix"]).arg(&root);
+    command
+        .args([
+            "create",
+            "--yes",
+            "--override-channels",
+            "--channel",
+            "conda-forge",
+            "--root-prefix",
+        ])
+        .arg(&root);
     command.arg("--prefix").arg(&environment).args(packages);
     // It keeps a list of its environments there.
     command.env("HOME", &root);
     tool::run(&mut command, MICROMAMBA, |line| step.note(line))?;
     for program in programs {
         let from = environment.join("bin").join(program);
-        fs::rename(&from, place.join(program)).with_context(|| format!("The packages have no program {program}"))?;
+        fs::rename(&from, place.join(program))
+            .with_context(|| format!("The packages have no program {program}"))?;
     }
     fs::remove_dir_all(environment)?;
     Ok(fs::remove_dir_all(root)?)

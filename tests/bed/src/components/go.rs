@@ -79,7 +79,10 @@ impl Go {
     pub fn find(cache: &Cache, progress: &Progress) -> Result<Self> {
         let version = version_of(Path::new("go"))?;
         if minor(&version).is_some_and(|minor| minor >= OLDEST_MINOR) {
-            return Ok(Self { program: "go".into(), version });
+            return Ok(Self {
+                program: "go".into(),
+                version,
+            });
         }
         let module = format!("golang.org/toolchain@v0.0.1-{FETCHED}.{}", platform()?);
         let fetched = cache.get("go", &digest([module.as_bytes()]), |place| {
@@ -101,7 +104,14 @@ impl Go {
     ///
     /// # Errors
     /// Go's own.
-    pub fn build(&self, source: &Source, linker: &str, name: &str, place: &Path, step: &Step) -> Result<()> {
+    pub fn build(
+        &self,
+        source: &Source,
+        linker: &str,
+        name: &str,
+        place: &Path,
+        step: &Step,
+    ) -> Result<()> {
         let _alone = BUILDING.lock().unwrap_or_else(PoisonError::into_inner);
         let folder = place.join("source");
         source.write(&folder)?;
@@ -111,7 +121,14 @@ impl Go {
             .current_dir(&folder)
             .env("CGO_ENABLED", "0")
             .envs(SPARING)
-            .args(["build", "-mod=mod", "-buildvcs=false", "-gcflags=all=-dwarf=false", "-ldflags", linker])
+            .args([
+                "build",
+                "-mod=mod",
+                "-buildvcs=false",
+                "-gcflags=all=-dwarf=false",
+                "-ldflags",
+                linker,
+            ])
             .arg("-o")
             .arg(place.join(name))
             .arg(source.package());
@@ -127,13 +144,16 @@ impl Go {
         let folder = place.join("source");
         source.write(&folder)?;
         let mut command = go(&self.program);
-        command.current_dir(&folder).args(["list", "-mod=mod", "-m", "-f", "{{.Dir}}", module]);
+        command
+            .current_dir(&folder)
+            .args(["list", "-mod=mod", "-m", "-f", "{{.Dir}}", module]);
         let found = tool::run(&mut command, "golang-go", |_| {})?;
         for file in files {
             let from = Path::new(found.trim()).join(file);
             let name = from.file_name().context("a file has a name")?;
             // Not `copy`: module files may not be written to.
-            let text = fs::read(&from).with_context(|| format!("The module {module} has no file {file}"))?;
+            let text = fs::read(&from)
+                .with_context(|| format!("The module {module} has no file {file}"))?;
             fs::write(place.join(name), text)?;
         }
         Ok(fs::remove_dir_all(folder)?)
@@ -150,7 +170,10 @@ impl Go {
 /// A `go` that is what it says it is: no other toolchain, no settings of the folder it runs in.
 fn go(program: &Path) -> Command {
     let mut command = Command::new(program);
-    command.env("GOTOOLCHAIN", "local").env("GOWORK", "off").env("GO111MODULE", "on");
+    command
+        .env("GOTOOLCHAIN", "local")
+        .env("GOWORK", "off")
+        .env("GO111MODULE", "on");
     for foreign in ["GOROOT", "GOFLAGS", "GOOS", "GOARCH"] {
         command.env_remove(foreign);
     }
@@ -180,7 +203,9 @@ pub fn architecture() -> Result<&'static str> {
     match std::env::consts::ARCH {
         "x86_64" => Ok("amd64"),
         "aarch64" => Ok("arm64"),
-        other => bail!("The bed cannot be built on the processor {other}; it knows x86_64 and aarch64 only."),
+        other => bail!(
+            "The bed cannot be built on the processor {other}; it knows x86_64 and aarch64 only."
+        ),
     }
 }
 
@@ -190,12 +215,19 @@ pub fn architecture() -> Result<&'static str> {
 fn fetch(module: &str, place: &Path, step: &Step) -> Result<()> {
     let modules = place.join("modules");
     let mut command = go(Path::new("go"));
-    command.current_dir(place).env("GOMODCACHE", &modules).env("GOFLAGS", "-modcacherw").args(["mod", "download", module]);
+    command
+        .current_dir(place)
+        .env("GOMODCACHE", &modules)
+        .env("GOFLAGS", "-modcacherw")
+        .args(["mod", "download", module]);
     tool::run(&mut command, "golang-go", |line| step.note(line))?;
     let root = place.join("go");
     fs::rename(modules.join(module), &root)?;
     for folder in ["src", "src/cmd"] {
-        fs::rename(root.join(folder).join("_go.mod"), root.join(folder).join("go.mod"))?;
+        fs::rename(
+            root.join(folder).join("_go.mod"),
+            root.join(folder).join("go.mod"),
+        )?;
     }
     let tools = format!("pkg/tool/{}", platform()?.replace('-', "_"));
     for folder in ["bin", &tools] {
@@ -221,9 +253,19 @@ mod tests {
 
     #[test]
     fn the_digest_follows_every_input() {
-        let go = |version: &str| Go { program: "go".into(), version: version.into() };
-        let source = Source { main: Main::Own("package main"), module: "module m", sums: "" };
-        let changed = Source { sums: "x", ..source };
+        let go = |version: &str| Go {
+            program: "go".into(),
+            version: version.into(),
+        };
+        let source = Source {
+            main: Main::Own("package main"),
+            module: "module m",
+            sums: "",
+        };
+        let changed = Source {
+            sums: "x",
+            ..source
+        };
         let first = go("go1.26.8").digest(&source, "-s");
         assert_eq!(first, go("go1.26.8").digest(&source, "-s"));
         assert_ne!(first, go("go1.26.9").digest(&source, "-s"));

@@ -27,8 +27,14 @@ pub const KUBERNETES: &str = "1.34.3";
 pub const OPERATOR: &str = "25.10.4";
 
 /// The programs in the folder that [`kubernetes`] returns.
-pub const PROGRAMS: &[&str] =
-    &["kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubectl"];
+pub const PROGRAMS: &[&str] = &[
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kube-proxy",
+    "kubelet",
+    "kubectl",
+];
 
 const USUAL_FETCH: Duration = Duration::from_secs(10);
 const USUAL_KUBERNETES: Duration = Duration::from_secs(660);
@@ -37,7 +43,8 @@ const USUAL_KREW: Duration = Duration::from_secs(30);
 const USUAL_OPERATOR: Duration = Duration::from_secs(165);
 
 /// The packages of conda-forge that hold the [`PROGRAMS`].
-const KUBERNETES_PACKAGES: [&str; 3] = ["kubernetes-server", "kubernetes-node", "kubernetes-client"];
+const KUBERNETES_PACKAGES: [&str; 3] =
+    ["kubernetes-server", "kubernetes-node", "kubernetes-client"];
 
 const KUBERNETES_SOURCE: Source = Source {
     main: Main::Own(include_str!("../../go/kubernetes/main.go")),
@@ -66,7 +73,11 @@ const KREW_SOURCE: Source = Source {
 const OPERATOR_MODULE: &str = "github.com/mariadb-operator/mariadb-operator/v25";
 
 /// What the operator's own build generates for those who install it; the chart has the same in templates.
-const OPERATOR_MANIFESTS: [&str; 3] = ["deploy/crds/crds.yaml", "config/rbac/role.yaml", "config/webhook/manifests.yaml"];
+const OPERATOR_MANIFESTS: [&str; 3] = [
+    "deploy/crds/crds.yaml",
+    "config/rbac/role.yaml",
+    "config/webhook/manifests.yaml",
+];
 
 /// A folder with the [`PROGRAMS`].
 ///
@@ -95,9 +106,17 @@ fn build_kubernetes(cache: &Cache, progress: &Progress, place: &Path) -> Result<
     let go = Go::find(cache, progress)?;
     let doing = format!("building Kubernetes {KUBERNETES}");
     progress.during(doing, Some(USUAL_KUBERNETES), |step| {
-        go.build(&KUBERNETES_SOURCE, &kubernetes_linker(), "kubernetes", place, step)
+        go.build(
+            &KUBERNETES_SOURCE,
+            &kubernetes_linker(),
+            "kubernetes",
+            place,
+            step,
+        )
     })?;
-    Ok(PROGRAMS.iter().try_for_each(|program| symlink("kubernetes", place.join(program)))?)
+    Ok(PROGRAMS
+        .iter()
+        .try_for_each(|program| symlink("kubernetes", place.join(program)))?)
 }
 
 /// The static program `coredns`.
@@ -109,7 +128,9 @@ pub fn coredns(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
     let linker = "-s -w";
     let digest = go.digest(&COREDNS_SOURCE, linker);
     let place = cache.get("coredns", &digest, |place| {
-        progress.during("building CoreDNS", Some(USUAL_COREDNS), |step| go.build(&COREDNS_SOURCE, linker, "coredns", place, step))
+        progress.during("building CoreDNS", Some(USUAL_COREDNS), |step| {
+            go.build(&COREDNS_SOURCE, linker, "coredns", place, step)
+        })
     })?;
     Ok(place.join("coredns"))
 }
@@ -121,7 +142,9 @@ pub fn coredns(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
 pub fn minio(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
     let packages = ["minio-server".to_owned()];
     let fetch = |place: &Path| {
-        progress.during("fetching MinIO", Some(USUAL_FETCH), |step| conda::install(&packages, &["minio"], place, step))
+        progress.during("fetching MinIO", Some(USUAL_FETCH), |step| {
+            conda::install(&packages, &["minio"], place, step)
+        })
     };
     Ok(cache.get("minio", &digest(&packages), fetch)?.join("minio"))
 }
@@ -135,7 +158,9 @@ pub fn krew(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
     let linker = "-s -w";
     let digest = go.digest(&KREW_SOURCE, linker);
     let place = cache.get("krew", &digest, |place| {
-        progress.during("building krew", Some(USUAL_KREW), |step| go.build(&KREW_SOURCE, linker, "krew", place, step))
+        progress.during("building krew", Some(USUAL_KREW), |step| {
+            go.build(&KREW_SOURCE, linker, "krew", place, step)
+        })
     })?;
     Ok(place.join("krew"))
 }
@@ -153,7 +178,12 @@ pub fn operator(cache: &Cache, progress: &Progress) -> Result<PathBuf> {
         let doing = format!("building mariadb-operator {OPERATOR}");
         progress.during(doing, Some(USUAL_OPERATOR), |step| {
             go.build(&OPERATOR_SOURCE, linker, "mariadb-operator", place, step)?;
-            go.copy(&OPERATOR_SOURCE, OPERATOR_MODULE, &OPERATOR_MANIFESTS, place)
+            go.copy(
+                &OPERATOR_SOURCE,
+                OPERATOR_MODULE,
+                &OPERATOR_MANIFESTS,
+                place,
+            )
         })
     })
 }
@@ -166,7 +196,11 @@ fn kubernetes_linker() -> String {
     let set = |name: &str, value: &str| format!(" -X k8s.io/component-base/version.{name}={value}");
     ["-s -w".to_owned()]
         .into_iter()
-        .chain([set("gitVersion", &format!("v{KUBERNETES}")), set("gitMajor", part()), set("gitMinor", part())])
+        .chain([
+            set("gitVersion", &format!("v{KUBERNETES}")),
+            set("gitMajor", part()),
+            set("gitMinor", part()),
+        ])
         .collect()
 }
 
@@ -178,11 +212,17 @@ mod tests {
     fn the_sources_name_the_version_that_is_promised() {
         let module = KUBERNETES_SOURCE.module;
         assert!(module.contains(&format!("k8s.io/kubernetes v{KUBERNETES}\n")));
-        let Main::Own(main) = KUBERNETES_SOURCE.main else { panic!("it is ours") };
+        let Main::Own(main) = KUBERNETES_SOURCE.main else {
+            panic!("it is ours")
+        };
         for program in PROGRAMS {
             assert!(main.contains(&format!("\"{program}\":")));
         }
-        assert!(OPERATOR_SOURCE.module.contains(&format!("{OPERATOR_MODULE} v{OPERATOR} ")));
+        assert!(
+            OPERATOR_SOURCE
+                .module
+                .contains(&format!("{OPERATOR_MODULE} v{OPERATOR} "))
+        );
         assert_eq!(
             kubernetes_linker(),
             "-s -w -X k8s.io/component-base/version.gitVersion=v1.34.3 \

@@ -17,17 +17,24 @@ const QUOTED: usize = 12;
 /// last lines are quoted then.
 pub fn run(command: &mut Command, package: &str, mut heard: impl FnMut(&str)) -> Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
-    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(|cause| {
-        match cause.kind() {
-            ErrorKind::NotFound => anyhow!("The program {name} is missing; install it with `apt-get install {package}`."),
+    let mut child = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(|cause| match cause.kind() {
+            ErrorKind::NotFound => anyhow!(
+                "The program {name} is missing; install it with `apt-get install {package}`."
+            ),
             _ => anyhow!(cause).context(format!("The program {name} cannot be started.")),
-        }
-    })?;
+        })?;
     let stdout = child.stdout.take().context("stdout was just piped")?;
     let stderr = child.stderr.take().context("stderr was just piped")?;
     let reader = std::thread::spawn(move || {
         let mut printed = Vec::new();
-        BufReader::new(stdout).read_to_end(&mut printed).map(|_| printed)
+        BufReader::new(stdout)
+            .read_to_end(&mut printed)
+            .map(|_| printed)
     });
     let mut last = VecDeque::with_capacity(QUOTED + 1);
     for line in BufReader::new(stderr).split(b'\n') {
@@ -39,7 +46,9 @@ pub fn run(command: &mut Command, package: &str, mut heard: impl FnMut(&str)) ->
         }
     }
     let status = child.wait()?;
-    let printed = reader.join().map_err(|_| anyhow!("The reader of the output of {name} has crashed."))??;
+    let printed = reader
+        .join()
+        .map_err(|_| anyhow!("The reader of the output of {name} has crashed."))??;
     if status.success() {
         return Ok(String::from_utf8_lossy(&printed).into_owned());
     }
@@ -74,16 +83,24 @@ mod tests {
     #[test]
     fn returns_stdout_and_passes_stderr_on() {
         let mut said = Vec::new();
-        let printed = run(Command::new("sh").args(["-c", "echo out; echo one >&2; echo two >&2"]), "dash", |line| {
-            said.push(line.to_owned());
-        });
+        let printed = run(
+            Command::new("sh").args(["-c", "echo out; echo one >&2; echo two >&2"]),
+            "dash",
+            |line| {
+                said.push(line.to_owned());
+            },
+        );
         assert_eq!(printed.unwrap(), "out\n");
         assert_eq!(said, ["one", "two"]);
     }
 
     #[test]
     fn a_failure_quotes_the_last_lines() {
-        let failed = run(Command::new("sh").args(["-c", "seq 30 >&2; exit 3"]), "dash", |_| {});
+        let failed = run(
+            Command::new("sh").args(["-c", "seq 30 >&2; exit 3"]),
+            "dash",
+            |_| {},
+        );
         let message = failed.unwrap_err().to_string();
         assert!(message.starts_with("`sh -c seq 30"), "{message}");
         assert!(message.contains("exit status: 3"), "{message}");

@@ -25,7 +25,11 @@ impl Sources {
         let found = match Self::ask()? {
             // The mirrors are known by the lists they gave, and a fresh machine may have none.
             None => {
-                tool::run(Command::new("apt-get").args(["update", "--quiet"]), "apt", |_| {})?;
+                tool::run(
+                    Command::new("apt-get").args(["update", "--quiet"]),
+                    "apt",
+                    |_| {},
+                )?;
                 Self::ask()?
             }
             some => some,
@@ -38,17 +42,38 @@ impl Sources {
 
     fn ask() -> Result<Option<Self>> {
         let format = "$(CREATED_BY)|$(ORIGIN)|$(LABEL)|$(REPO_URI)";
-        let targets = tool::run(Command::new("apt-get").args(["indextargets", "--format", format]), "apt", |_| {})?;
-        let options = tool::run(Command::new("apt-config").args(["dump", "Acquire"]), "apt", |_| {})?;
+        let targets = tool::run(
+            Command::new("apt-get").args(["indextargets", "--format", format]),
+            "apt",
+            |_| {},
+        )?;
+        let options = tool::run(
+            Command::new("apt-config").args(["dump", "Acquire"]),
+            "apt",
+            |_| {},
+        )?;
         Ok(Self::read(&targets, &options))
     }
 
     fn read(targets: &str, options: &str) -> Option<Self> {
         let of = |label: &str| {
-            let mut targets = targets.lines().filter_map(|line| line.strip_prefix("Packages|Debian|"));
-            targets.find_map(|line| Some(line.strip_prefix(label)?.strip_prefix('|')?.trim_end_matches('/').to_owned()))
+            let mut targets = targets
+                .lines()
+                .filter_map(|line| line.strip_prefix("Packages|Debian|"));
+            targets.find_map(|line| {
+                Some(
+                    line.strip_prefix(label)?
+                        .strip_prefix('|')?
+                        .trim_end_matches('/')
+                        .to_owned(),
+                )
+            })
         };
-        Some(Self { main: of("Debian")?, security: of("Debian-Security"), options: options.lines().filter_map(option).collect() })
+        Some(Self {
+            main: of("Debian")?,
+            security: of("Debian-Security"),
+            options: options.lines().filter_map(option).collect(),
+        })
     }
 
     /// The `sources.list` of another Debian release on the same mirror.
@@ -70,8 +95,13 @@ impl Sources {
 /// A line of `apt-config dump` (`Acquire::http::Proxy "http://proxy:3128";`) if it says how to reach
 /// an archive or what to believe of it.
 fn option(line: &str) -> Option<String> {
-    const CARRIED: [&str; 5] =
-        ["Acquire::http::", "Acquire::https::", "Acquire::Check-Valid-Until ", "Acquire::Check-Date ", "Acquire::Retries "];
+    const CARRIED: [&str; 5] = [
+        "Acquire::http::",
+        "Acquire::https::",
+        "Acquire::Check-Valid-Until ",
+        "Acquire::Check-Date ",
+        "Acquire::Retries ",
+    ];
     let line = line.trim_end_matches(';');
     let empty = line.ends_with("\"\"");
     (!empty && CARRIED.iter().any(|name| line.starts_with(name))).then(|| line.to_owned())
@@ -84,18 +114,26 @@ pub struct Version(pub String);
 impl Version {
     /// The program's own version, "10.11.18".
     pub fn upstream(&self) -> &str {
-        let upstream = self.0.split_once(':').map_or(self.0.as_str(), |(_, rest)| rest);
+        let upstream = self
+            .0
+            .split_once(':')
+            .map_or(self.0.as_str(), |(_, rest)| rest);
         upstream.split(['-', '+', '~']).next().unwrap_or(upstream)
     }
 
     /// "10.11".
     pub fn series(&self) -> &str {
         let upstream = self.upstream();
-        upstream.rsplit_once('.').map_or(upstream, |(series, _)| series)
+        upstream
+            .rsplit_once('.')
+            .map_or(upstream, |(series, _)| series)
     }
 
     fn numbers(&self) -> Vec<u32> {
-        self.upstream().split('.').map_while(|part| part.parse().ok()).collect()
+        self.upstream()
+            .split('.')
+            .map_while(|part| part.parse().ok())
+            .collect()
     }
 
     fn newest_first(&self, other: &Self) -> Ordering {
@@ -158,7 +196,10 @@ Acquire::Check-Valid-Until "false";
     fn a_mirror_without_security_will_do_but_no_debian_will_not() {
         let sources = Sources::read("Packages|Debian|Debian|http://m.example/\n", "").unwrap();
         assert_eq!(sources.list("bookworm").lines().count(), 2);
-        assert_eq!(Sources::read("Packages|Ubuntu|Ubuntu|http://u.example/\n", ""), None);
+        assert_eq!(
+            Sources::read("Packages|Ubuntu|Ubuntu|http://u.example/\n", ""),
+            None
+        );
         assert_eq!(Sources::read("", ""), None);
     }
 

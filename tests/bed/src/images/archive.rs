@@ -33,11 +33,24 @@ pub struct Image {
 impl Image {
     fn configuration(&self) -> Result<Value> {
         let mut environment = self.environment.clone();
-        if !environment.iter().any(|variable| variable.starts_with("PATH=")) {
-            environment.insert(0, "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".into());
+        if !environment
+            .iter()
+            .any(|variable| variable.starts_with("PATH="))
+        {
+            environment.insert(
+                0,
+                "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".into(),
+            );
         }
-        let digests: Vec<_> = self.layers.iter().map(|layer| format!("sha256:{}", layer.digest)).collect();
-        let history: Vec<_> = digests.iter().map(|_| json!({"created": CREATED, "created_by": "bed"})).collect();
+        let digests: Vec<_> = self
+            .layers
+            .iter()
+            .map(|layer| format!("sha256:{}", layer.digest))
+            .collect();
+        let history: Vec<_> = digests
+            .iter()
+            .map(|_| json!({"created": CREATED, "created_by": "bed"}))
+            .collect();
         Ok(json!({
             "architecture": architecture()?,
             "os": "linux",
@@ -56,7 +69,8 @@ impl Image {
 
 /// Writes one archive with all `images`; a layer that several of them share is in it once.
 pub fn write(images: &[Image], archive: &Path) -> Result<()> {
-    let file = File::create(archive).with_context(|| format!("{} cannot be written.", archive.display()))?;
+    let file = File::create(archive)
+        .with_context(|| format!("{} cannot be written.", archive.display()))?;
     let mut tar = Builder::new(BufWriter::with_capacity(1 << 20, file));
     let mut manifest = Vec::new();
     let mut written = BTreeSet::new();
@@ -70,15 +84,27 @@ pub fn write(images: &[Image], archive: &Path) -> Result<()> {
             "RepoTags": image.names,
             "Layers": image.layers.iter().map(place).collect::<Vec<_>>(),
         }));
-        for layer in image.layers.iter().filter(|layer| written.insert(&layer.digest)) {
-            let content =
-                File::open(&layer.path).with_context(|| format!("The layer {} cannot be read.", layer.path.display()))?;
+        for layer in image
+            .layers
+            .iter()
+            .filter(|layer| written.insert(&layer.digest))
+        {
+            let content = File::open(&layer.path)
+                .with_context(|| format!("The layer {} cannot be read.", layer.path.display()))?;
             let size = usize::try_from(content.metadata()?.len())?;
             let mut header = header(EntryType::Regular, 0o644, size);
-            tar.append_data(&mut header, place(layer), BufReader::with_capacity(1 << 20, content))?;
+            tar.append_data(
+                &mut header,
+                place(layer),
+                BufReader::with_capacity(1 << 20, content),
+            )?;
         }
     }
-    add(&mut tar, "manifest.json", Value::from(manifest).to_string().as_bytes())?;
+    add(
+        &mut tar,
+        "manifest.json",
+        Value::from(manifest).to_string().as_bytes(),
+    )?;
     Ok(tar.into_inner()?.flush()?)
 }
 
@@ -97,12 +123,18 @@ mod tests {
 
     fn contents(archive: &Path) -> BTreeMap<String, Vec<u8>> {
         let mut files = BTreeMap::new();
-        for entry in tar::Archive::new(File::open(archive).unwrap()).entries().unwrap() {
+        for entry in tar::Archive::new(File::open(archive).unwrap())
+            .entries()
+            .unwrap()
+        {
             let mut entry = entry.unwrap();
             let name = entry.path().unwrap().display().to_string();
             let mut content = Vec::new();
             entry.read_to_end(&mut content).unwrap();
-            assert!(files.insert(name.clone(), content).is_none(), "{name} is there twice");
+            assert!(
+                files.insert(name.clone(), content).is_none(),
+                "{name} is there twice"
+            );
         }
         files
     }
@@ -129,8 +161,14 @@ mod tests {
 
         let files = contents(&archive);
         let manifest: Value = serde_json::from_slice(&files["manifest.json"]).unwrap();
-        assert_eq!(manifest[0]["RepoTags"], json!(["bed.local/x:1", "bed.local/x:1.0"]));
-        assert_eq!(manifest[1]["Layers"][0], json!(format!("{}/layer.tar", base.digest)));
+        assert_eq!(
+            manifest[0]["RepoTags"],
+            json!(["bed.local/x:1", "bed.local/x:1.0"])
+        );
+        assert_eq!(
+            manifest[1]["Layers"][0],
+            json!(format!("{}/layer.tar", base.digest))
+        );
         assert_eq!(files.len(), 1 + 2 + 3);
         for (image, top) in [(0, &one), (1, &two)] {
             let name = manifest[image]["Config"].as_str().unwrap();

@@ -39,7 +39,10 @@ pub const LEFT_OUT: &[&str] = &[
 ];
 
 /// What is unpacked all the same.
-pub const KEPT: &[&str] = &["/usr/share/mysql/english/errmsg.sys", "/usr/share/mariadb/english/errmsg.sys"];
+pub const KEPT: &[&str] = &[
+    "/usr/share/mysql/english/errmsg.sys",
+    "/usr/share/mariadb/english/errmsg.sys",
+];
 
 /// What a running container mounts or makes anew, what only apt needs, and what the image's own layer brings.
 pub const NOT_PACKED: &[&str] = &[
@@ -68,17 +71,29 @@ impl Tree {
     ///
     /// # Errors
     /// If mmdebstrap is missing or fails; it needs root and the archive.
-    pub fn bootstrap(place: &Path, suite: &str, packages: &[&str], sources: &Sources) -> Result<Self> {
+    pub fn bootstrap(
+        place: &Path,
+        suite: &str,
+        packages: &[&str],
+        sources: &Sources,
+    ) -> Result<Self> {
         let list = place.with_extension("list");
         fs::write(&list, sources.list(suite))?;
         let mut command = private("mmdebstrap", None)?;
         // The lists stay for `versions` and `install`.
-        command.args(["--mode=root", "--variant=minbase", "--skip=cleanup/apt/lists"]);
+        command.args([
+            "--mode=root",
+            "--variant=minbase",
+            "--skip=cleanup/apt/lists",
+        ]);
         command.arg(format!("--include={}", packages.join(",")));
         for option in sources.options().iter().map(String::as_str) {
             command.arg(format!("--aptopt={option}"));
         }
-        for option in ["APT::Install-Recommends \"false\"", "Acquire::Languages \"none\""] {
+        for option in [
+            "APT::Install-Recommends \"false\"",
+            "Acquire::Languages \"none\"",
+        ] {
             command.arg(format!("--aptopt={option}"));
         }
         for (rule, paths) in [("path-exclude", LEFT_OUT), ("path-include", KEPT)] {
@@ -86,7 +101,10 @@ impl Tree {
                 command.arg(format!("--dpkgopt={rule}={path}"));
             }
         }
-        command.arg("--dpkgopt=force-unsafe-io").arg(suite).args([place, &list]);
+        command
+            .arg("--dpkgopt=force-unsafe-io")
+            .arg(suite)
+            .args([place, &list]);
         tool::run(&mut command, "util-linux", |_| {})?;
         fs::remove_file(list)?;
         let tree = Self(place.to_owned());
@@ -108,7 +126,9 @@ impl Tree {
     /// Those of `cp`.
     pub fn copy(&self, place: &Path) -> Result<Self> {
         let mut command = Command::new("cp");
-        command.args(["-a", "--reflink=auto"]).args([&self.0, place]);
+        command
+            .args(["-a", "--reflink=auto"])
+            .args([&self.0, place]);
         tool::run(&mut command, "coreutils", |_| {})?;
         Ok(Self(place.to_owned()))
     }
@@ -119,14 +139,18 @@ impl Tree {
     /// If the files cannot be written.
     pub fn add_user(&self, name: &str, id: u32, home: &str) -> Result<()> {
         let lines = [
-            ("passwd", format!("{name}:x:{id}:{id}::{home}:/usr/sbin/nologin\n")),
+            (
+                "passwd",
+                format!("{name}:x:{id}:{id}::{home}:/usr/sbin/nologin\n"),
+            ),
             ("group", format!("{name}:x:{id}:\n")),
             ("shadow", format!("{name}:!:20000::::::\n")),
         ];
         for (file, line) in lines {
             let path = self.0.join("etc").join(file);
             let mut file = fs::OpenOptions::new().append(true).open(&path)?;
-            file.write_all(line.as_bytes()).with_context(|| format!("{} cannot be written.", path.display()))?;
+            file.write_all(line.as_bytes())
+                .with_context(|| format!("{} cannot be written.", path.display()))?;
         }
         Ok(())
     }
@@ -137,8 +161,15 @@ impl Tree {
     /// If it has none.
     pub fn versions(&self, package: &str) -> Result<Vec<Version>> {
         let mut command = self.apt("apt-cache")?;
-        let found = versions(&tool::run(command.args(["madison", package]), "util-linux", |_| {})?);
-        ensure!(!found.is_empty(), "The Debian archive has no package {package}; run `apt-get update` and try again.");
+        let found = versions(&tool::run(
+            command.args(["madison", package]),
+            "util-linux",
+            |_| {},
+        )?);
+        ensure!(
+            !found.is_empty(),
+            "The Debian archive has no package {package}; run `apt-get update` and try again."
+        );
         Ok(found)
     }
 
@@ -149,14 +180,21 @@ impl Tree {
     pub fn install(&self, packages: &[&str], version: &Version) -> Result<()> {
         let mut command = self.apt("apt-get")?;
         command.args(["install", "--yes", "--quiet"]);
-        command.args(packages.iter().map(|package| format!("{package}={}", version.0)));
+        command.args(
+            packages
+                .iter()
+                .map(|package| format!("{package}={}", version.0)),
+        );
         tool::run(&mut command, "util-linux", |_| {})?;
         Ok(())
     }
 
     /// A program of apt that works on this tree. The settings that mmdebstrap left in it hold.
     fn apt(&self, program: &str) -> Result<Command> {
-        let tree = self.0.to_str().context("The cache folder's name is not UTF-8; set XDG_CACHE_HOME to another one.")?;
+        let tree = self
+            .0
+            .to_str()
+            .context("The cache folder's name is not UTF-8; set XDG_CACHE_HOME to another one.")?;
         let config = self.0.join("tmp/apt.conf");
         let text = format!(
             "Dir \"{tree}\";\nDPkg::Chroot-Directory \"{tree}\";\nDir::Etc::parts \"{tree}/etc/apt/apt.conf.d\";\n\
@@ -164,7 +202,9 @@ impl Tree {
         );
         fs::write(&config, text)?;
         let mut command = private(program, Some(&self.0.join("proc")))?;
-        command.env("APT_CONFIG", config).env("DEBIAN_FRONTEND", "noninteractive");
+        command
+            .env("APT_CONFIG", config)
+            .env("DEBIAN_FRONTEND", "noninteractive");
         Ok(command)
     }
 }
@@ -183,6 +223,9 @@ fn private(program: &str, proc: Option<&Path>) -> Result<Command> {
         command.arg(option);
     }
     command.arg("--").arg(program);
-    command.env("LC_ALL", "C").env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin").env_remove("TMPDIR");
+    command
+        .env("LC_ALL", "C")
+        .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+        .env_remove("TMPDIR");
     Ok(command)
 }

@@ -34,8 +34,12 @@ pub struct LayerWriter {
 impl LayerWriter {
     pub fn create(path: impl Into<PathBuf>) -> Result<Self> {
         let path = path.into();
-        let file = File::create(&path).with_context(|| format!("{} cannot be written.", path.display()))?;
-        let mut tar = Builder::new(Hashing { inner: BufWriter::with_capacity(1 << 20, file), hash: Sha256::new() });
+        let file = File::create(&path)
+            .with_context(|| format!("{} cannot be written.", path.display()))?;
+        let mut tar = Builder::new(Hashing {
+            inner: BufWriter::with_capacity(1 << 20, file),
+            hash: Sha256::new(),
+        });
         tar.follow_symlinks(false);
         tar.sparse(false);
         Ok(Self { path, tar })
@@ -46,7 +50,9 @@ impl LayerWriter {
         let mut header = header(EntryType::Directory, mode, 0);
         header.set_uid(u64::from(owner));
         header.set_gid(u64::from(owner));
-        Ok(self.tar.append_data(&mut header, format!("{name}/"), std::io::empty())?)
+        Ok(self
+            .tar
+            .append_data(&mut header, format!("{name}/"), std::io::empty())?)
     }
 
     /// A file owned by root.
@@ -62,22 +68,31 @@ impl LayerWriter {
 
     /// Hides `name` of the layers below, a folder with all that is in it.
     pub fn whiteout(&mut self, name: &Path) -> Result<()> {
-        let hidden = name.file_name().context("the root itself cannot be hidden")?;
+        let hidden = name
+            .file_name()
+            .context("the root itself cannot be hidden")?;
         let mut mark = std::ffi::OsString::from(".wh.");
         mark.push(hidden);
         let mut header = header(EntryType::Regular, 0o644, 0);
-        Ok(self.tar.append_data(&mut header, name.with_file_name(mark), std::io::empty())?)
+        Ok(self
+            .tar
+            .append_data(&mut header, name.with_file_name(mark), std::io::empty())?)
     }
 
     /// The file, folder or link at `path` with its owner, mode and time; a folder without what is in it.
     pub fn copy(&mut self, path: &Path, name: &Path) -> Result<()> {
-        self.tar.append_path_with_name(path, name).with_context(|| format!("{} cannot be packed.", path.display()))
+        self.tar
+            .append_path_with_name(path, name)
+            .with_context(|| format!("{} cannot be packed.", path.display()))
     }
 
     pub fn finish(self) -> Result<Layer> {
         let mut hashing = self.tar.into_inner()?;
         hashing.flush()?;
-        Ok(Layer { path: self.path, digest: hex(&hashing.hash.finalize()) })
+        Ok(Layer {
+            path: self.path,
+            digest: hex(&hashing.hash.finalize()),
+        })
     }
 }
 
@@ -144,7 +159,12 @@ pub fn whole(tree: &Path, excluded: &[&str], into: &mut LayerWriter) -> Result<I
 }
 
 /// Writes how `tree` differs from the state that `before` describes.
-pub fn changes(before: &Index, tree: &Path, excluded: &[&str], into: &mut LayerWriter) -> Result<Index> {
+pub fn changes(
+    before: &Index,
+    tree: &Path,
+    excluded: &[&str],
+    into: &mut LayerWriter,
+) -> Result<Index> {
     let mut now = Index::default();
     walk(tree, Path::new(""), excluded, &mut |name, meta| {
         let path = tree.join(name);
@@ -166,10 +186,18 @@ pub fn changes(before: &Index, tree: &Path, excluded: &[&str], into: &mut LayerW
 }
 
 /// Calls `visit` for everything below `tree/at`, folders before what is in them, in the order of names.
-fn walk(tree: &Path, at: &Path, excluded: &[&str], visit: &mut dyn FnMut(&Path, &Metadata) -> Result<()>) -> Result<()> {
+fn walk(
+    tree: &Path,
+    at: &Path,
+    excluded: &[&str],
+    visit: &mut dyn FnMut(&Path, &Metadata) -> Result<()>,
+) -> Result<()> {
     let folder = tree.join(at);
-    let entries = fs::read_dir(&folder).with_context(|| format!("{} cannot be read.", folder.display()))?;
-    let mut names = entries.map(|entry| Ok(entry?.file_name())).collect::<Result<Vec<_>>>()?;
+    let entries =
+        fs::read_dir(&folder).with_context(|| format!("{} cannot be read.", folder.display()))?;
+    let mut names = entries
+        .map(|entry| Ok(entry?.file_name()))
+        .collect::<Result<Vec<_>>>()?;
     names.sort_by(|a, b| a.as_bytes().cmp(b.as_bytes()));
     for name in names {
         let name = at.join(name);
@@ -197,7 +225,9 @@ mod tests {
 
     fn names(layer: &Layer) -> Vec<String> {
         let mut archive = tar::Archive::new(File::open(&layer.path).unwrap());
-        let name = |entry: std::io::Result<tar::Entry<File>>| entry.unwrap().path().unwrap().display().to_string();
+        let name = |entry: std::io::Result<tar::Entry<File>>| {
+            entry.unwrap().path().unwrap().display().to_string()
+        };
         archive.entries().unwrap().map(name).collect()
     }
 
@@ -205,7 +235,14 @@ mod tests {
         for folder in ["etc/old", "usr/bin", "tmp/x", "var"] {
             fs::create_dir_all(root.join(folder)).unwrap();
         }
-        for file in ["etc/passwd", "etc/old/a", "etc/old/b", "usr/bin/tool", "tmp/x/y", "var/stays"] {
+        for file in [
+            "etc/passwd",
+            "etc/old/a",
+            "etc/old/b",
+            "usr/bin/tool",
+            "tmp/x/y",
+            "var/stays",
+        ] {
             fs::write(root.join(file), file).unwrap();
         }
         symlink("tool", root.join("usr/bin/alias")).unwrap();
@@ -257,7 +294,14 @@ mod tests {
         let mut writer = LayerWriter::create(dir.path().join("layer.tar")).unwrap();
         changes(&before, &root, &["tmp"], &mut writer).unwrap();
         let layer = writer.finish().unwrap();
-        let expected = ["etc/passwd", "usr/bin/alias", "usr/bin/new", "var/stays", "etc/.wh.old", "usr/bin/.wh.tool"];
+        let expected = [
+            "etc/passwd",
+            "usr/bin/alias",
+            "usr/bin/new",
+            "var/stays",
+            "etc/.wh.old",
+            "usr/bin/.wh.tool",
+        ];
         assert_eq!(names(&layer), expected);
     }
 

@@ -28,8 +28,18 @@ pub struct Release {
 }
 
 /// The releases whose MariaDB the bed runs.
-pub const RELEASES: [Release; 2] =
-    [Release { suite: "bookworm", series: "10.11", tools: &[] }, Release { suite: "trixie", series: "11.8", tools: &["zstd"] }];
+pub const RELEASES: [Release; 2] = [
+    Release {
+        suite: "bookworm",
+        series: "10.11",
+        tools: &[],
+    },
+    Release {
+        suite: "trixie",
+        series: "11.8",
+        tools: &["zstd"],
+    },
+];
 
 impl Release {
     /// Of all that the layers with MariaDB's packages depend on.
@@ -40,7 +50,10 @@ impl Release {
 
     fn archive_digest(self) -> String {
         let layers = self.layers_digest();
-        let top = TOP.iter().chain(&BITNAMI_TOP).flat_map(|(name, _, content)| [*name, *content]);
+        let top = TOP
+            .iter()
+            .chain(&BITNAMI_TOP)
+            .flat_map(|(name, _, content)| [*name, *content]);
         digest([PACKING, &layers].into_iter().chain(top))
     }
 
@@ -88,16 +101,42 @@ const BASE: &[&str] = &[
     "tzdata",
 ];
 
-const MARIADB: &[&str] =
-    &["mariadb-backup", "mariadb-client", "mariadb-client-core", "mariadb-common", "mariadb-server", "mariadb-server-core"];
+const MARIADB: &[&str] = &[
+    "mariadb-backup",
+    "mariadb-client",
+    "mariadb-client-core",
+    "mariadb-common",
+    "mariadb-server",
+    "mariadb-server-core",
+];
 
 /// The top layer's files: name, mode, content.
 const TOP: [(&str, u32, &str); 5] = [
-    ("etc/mysql/mariadb.cnf", 0o644, include_str!("../../images/mariadb/mariadb.cnf")),
-    ("etc/mysql/mariadb.conf.d/05-bed.cnf", 0o644, include_str!("../../images/mariadb/05-bed.cnf")),
-    ("usr/local/bin/docker-entrypoint.sh", 0o755, include_str!("../../images/mariadb/docker-entrypoint.sh")),
-    ("usr/local/bin/gosu", 0o755, include_str!("../../images/mariadb/gosu")),
-    ("usr/local/bin/healthcheck.sh", 0o755, include_str!("../../images/mariadb/healthcheck.sh")),
+    (
+        "etc/mysql/mariadb.cnf",
+        0o644,
+        include_str!("../../images/mariadb/mariadb.cnf"),
+    ),
+    (
+        "etc/mysql/mariadb.conf.d/05-bed.cnf",
+        0o644,
+        include_str!("../../images/mariadb/05-bed.cnf"),
+    ),
+    (
+        "usr/local/bin/docker-entrypoint.sh",
+        0o755,
+        include_str!("../../images/mariadb/docker-entrypoint.sh"),
+    ),
+    (
+        "usr/local/bin/gosu",
+        0o755,
+        include_str!("../../images/mariadb/gosu"),
+    ),
+    (
+        "usr/local/bin/healthcheck.sh",
+        0o755,
+        include_str!("../../images/mariadb/healthcheck.sh"),
+    ),
 ];
 
 /// The user of Bitnami's image, which has no name there.
@@ -105,9 +144,21 @@ const BITNAMI: u32 = 1001;
 
 /// Files of the layer that makes an image one like Bitnami's: name, mode, content.
 const BITNAMI_TOP: [(&str, u32, &str); 3] = [
-    ("etc/mysql/mariadb.cnf", 0o644, include_str!("../../images/mariadb-galera/my.cnf")),
-    ("opt/bitnami/scripts/mariadb-galera/entrypoint.sh", 0o755, include_str!("../../images/mariadb-galera/entrypoint.sh")),
-    ("opt/bitnami/scripts/mariadb-galera/run.sh", 0o755, include_str!("../../images/mariadb-galera/run.sh")),
+    (
+        "etc/mysql/mariadb.cnf",
+        0o644,
+        include_str!("../../images/mariadb-galera/my.cnf"),
+    ),
+    (
+        "opt/bitnami/scripts/mariadb-galera/entrypoint.sh",
+        0o755,
+        include_str!("../../images/mariadb-galera/entrypoint.sh"),
+    ),
+    (
+        "opt/bitnami/scripts/mariadb-galera/run.sh",
+        0o755,
+        include_str!("../../images/mariadb-galera/run.sh"),
+    ),
 ];
 
 /// What the layers of a release are, in their folder.
@@ -153,9 +204,18 @@ impl Pair {
     /// `versions`: newest first.
     fn of(series: &str, versions: &[String]) -> Option<Self> {
         let newest = versions.first()?;
-        let server = |tag: &str, version: &str| Server { image: format!("{IMAGE}:{tag}"), version: version.to_owned() };
-        let other = versions.get(1).map_or_else(|| server(&format!("{newest}-r2"), newest), |older| server(older, older));
-        Some(Self { newest: server(series, newest), other })
+        let server = |tag: &str, version: &str| Server {
+            image: format!("{IMAGE}:{tag}"),
+            version: version.to_owned(),
+        };
+        let other = versions.get(1).map_or_else(
+            || server(&format!("{newest}-r2"), newest),
+            |older| server(older, older),
+        );
+        Some(Self {
+            newest: server(series, newest),
+            other,
+        })
     }
 }
 
@@ -168,13 +228,17 @@ pub fn archive(release: Release, cache: &Cache, progress: &Progress) -> Result<P
     let Release { suite, series, .. } = release;
     let layers = cache.get("mariadb-layers", &release.layers_digest(), |place| {
         let doing = format!("installing MariaDB {series} of Debian {suite} for the images");
-        progress.during(doing, Some(USUAL_LAYERS), |step| build(release, place, step))
+        progress.during(doing, Some(USUAL_LAYERS), |step| {
+            build(release, place, step)
+        })
     })?;
     let name = release.archive_name();
     let place = cache.get("image", &release.archive_digest(), |place| {
-        progress.during(format!("packing the images of MariaDB {series}"), None, |_| {
-            pack(series, Layers::read(&layers)?, place, &name)
-        })
+        progress.during(
+            format!("packing the images of MariaDB {series}"),
+            None,
+            |_| pack(series, Layers::read(&layers)?, place, &name),
+        )
     })?;
     Ok(place.join(name))
 }
@@ -182,18 +246,28 @@ pub fn archive(release: Release, cache: &Cache, progress: &Progress) -> Result<P
 /// The archive of a series if it has been built.
 pub fn built(series: &str, cache: &Cache) -> Option<PathBuf> {
     let release = of(series)?;
-    Some(cache.find("image", &release.archive_digest())?.join(release.archive_name()))
+    Some(
+        cache
+            .find("image", &release.archive_digest())?
+            .join(release.archive_name()),
+    )
 }
 
 /// The images of a series that upgrades go between, if they have been built.
 pub fn pair(series: &str, cache: &Cache) -> Option<Pair> {
     let layers = Layers::read(&cache.find("mariadb-layers", &of(series)?.layers_digest())?).ok()?;
-    let versions: Vec<String> = layers.versions.into_iter().map(|(version, _)| version).collect();
+    let versions: Vec<String> = layers
+        .versions
+        .into_iter()
+        .map(|(version, _)| version)
+        .collect();
     Pair::of(series, &versions)
 }
 
 fn of(series: &str) -> Option<Release> {
-    RELEASES.into_iter().find(|release| release.series == series)
+    RELEASES
+        .into_iter()
+        .find(|release| release.series == series)
 }
 
 /// Makes the layers in `place`.
@@ -201,21 +275,37 @@ fn build(release: Release, place: &Path, step: &Step) -> Result<()> {
     let Release { suite, series, .. } = release;
     step.note("Debian");
     let sources = Sources::of_this_machine()?;
-    let tree = Tree::bootstrap(&place.join("tree"), suite, &[BASE, release.tools].concat(), &sources)?;
+    let tree = Tree::bootstrap(
+        &place.join("tree"),
+        suite,
+        &[BASE, release.tools].concat(),
+        &sources,
+    )?;
     let (user, id, home) = MYSQL;
     tree.add_user(user, id, home)?;
     let mut found = tree.versions("mariadb-server")?;
     found.retain(|version| version.series() == series);
     found.truncate(VERSIONS);
-    found.first().with_context(|| format!("The Debian archive has no MariaDB {series} for {suite}."))?;
+    found
+        .first()
+        .with_context(|| format!("The Debian archive has no MariaDB {series} for {suite}."))?;
 
     step.note("base layer");
     let mut writer = LayerWriter::create(place.join("base.tar"))?;
-    for (name, mode) in [("dev", 0o755), ("proc", 0o555), ("sys", 0o555), ("run", 0o755), ("tmp", 0o1777)] {
+    for (name, mode) in [
+        ("dev", 0o755),
+        ("proc", 0o555),
+        ("sys", 0o555),
+        ("run", 0o755),
+        ("tmp", 0o1777),
+    ] {
         writer.folder(name, mode, 0)?;
     }
     let base = whole(tree.path(), NOT_PACKED, &mut writer)?;
-    let mut layers = Layers { base: named(writer.finish()?)?, versions: Vec::new() };
+    let mut layers = Layers {
+        base: named(writer.finish()?)?,
+        versions: Vec::new(),
+    };
     for version in found {
         let name = version.upstream().to_owned();
         step.note(&name);
@@ -227,13 +317,19 @@ fn build(release: Release, place: &Path, step: &Step) -> Result<()> {
         layers.versions.push((name, named(writer.finish()?)?));
     }
     fs::remove_dir_all(tree.path())?;
-    Ok(fs::write(place.join(Layers::FILE), serde_json::to_vec_pretty(&layers)?)?)
+    Ok(fs::write(
+        place.join(Layers::FILE),
+        serde_json::to_vec_pretty(&layers)?,
+    )?)
 }
 
 /// The layer by its file's name alone: the folder it was made in gets another name when it is complete.
 fn named(layer: Layer) -> Result<Layer> {
     let name = layer.path.file_name().context("a layer is a file")?;
-    Ok(Layer { path: name.into(), ..layer })
+    Ok(Layer {
+        path: name.into(),
+        ..layer
+    })
 }
 
 /// Writes the archive `name` in `place`.
@@ -245,21 +341,40 @@ fn pack(series: &str, layers: Layers, place: &Path, name: &str) -> Result<()> {
         layers: vec![layers.base.clone(), layer.clone(), top.clone()],
         entrypoint: vec!["docker-entrypoint.sh".into()],
         command: vec!["mariadbd".into()],
-        environment: vec!["LANG=C.UTF-8".into(), format!("MARIADB_VERSION=1:{version}+bed")],
+        environment: vec![
+            "LANG=C.UTF-8".into(),
+            format!("MARIADB_VERSION=1:{version}+bed"),
+        ],
         user: None,
     };
-    let versions: Vec<String> = layers.versions.iter().map(|(version, _)| version.clone()).collect();
+    let versions: Vec<String> = layers
+        .versions
+        .iter()
+        .map(|(version, _)| version.clone())
+        .collect();
     let pair = Pair::of(series, &versions).context("a release has a version")?;
     let mut images = Vec::new();
     for (version, layer) in &layers.versions {
         let own = format!("{IMAGE}:{version}");
         let of_series = (*version == pair.newest.version).then(|| pair.newest.image.clone());
-        images.push(image(version, layer, [own].into_iter().chain(of_series).collect()));
+        images.push(image(
+            version,
+            layer,
+            [own].into_iter().chain(of_series).collect(),
+        ));
     }
     if let [(version, layer)] = layers.versions.as_slice() {
         let again = image(version, layer, vec![pair.other.image]);
-        let environment = again.environment.iter().cloned().chain(["BUILT=again".into()]).collect();
-        images.push(Image { environment, ..again });
+        let environment = again
+            .environment
+            .iter()
+            .cloned()
+            .chain(["BUILT=again".into()])
+            .collect();
+        images.push(Image {
+            environment,
+            ..again
+        });
     }
     let above = bitnami_top(&place.join("bitnami.tar"))?;
     let unpacked = [unpacked, above.path.clone()];
@@ -273,17 +388,33 @@ fn pack(series: &str, layers: Layers, place: &Path, name: &str) -> Result<()> {
         user: Some(BITNAMI),
     });
     archive::write(&images, &place.join(name))?;
-    unpacked.iter().try_for_each(|layer| Ok(fs::remove_file(layer)?))
+    unpacked
+        .iter()
+        .try_for_each(|layer| Ok(fs::remove_file(layer)?))
 }
 
 /// The layer above an image like the official one that moves what users see below /opt/bitnami and /bitnami.
 fn bitnami_top(path: &Path) -> Result<Layer> {
     let mut writer = LayerWriter::create(path)?;
-    for folder in ["etc/mysql", "opt", "opt/bitnami", "opt/bitnami/mariadb", "opt/bitnami/mariadb/bin", "opt/bitnami/scripts"] {
+    for folder in [
+        "etc/mysql",
+        "opt",
+        "opt/bitnami",
+        "opt/bitnami/mariadb",
+        "opt/bitnami/mariadb/bin",
+        "opt/bitnami/scripts",
+    ] {
         writer.folder(folder, 0o755, 0)?;
     }
     writer.folder("opt/bitnami/scripts/mariadb-galera", 0o755, 0)?;
-    for folder in [".bootstrap", "conf", "conf/bitnami", "logs", "secrets", "tmp"] {
+    for folder in [
+        ".bootstrap",
+        "conf",
+        "conf/bitnami",
+        "logs",
+        "secrets",
+        "tmp",
+    ] {
         writer.folder(&format!("opt/bitnami/mariadb/{folder}"), 0o755, BITNAMI)?;
     }
     for folder in ["bitnami", "bitnami/mariadb", "docker-entrypoint-initdb.d"] {
@@ -292,10 +423,16 @@ fn bitnami_top(path: &Path) -> Result<Layer> {
     for (name, mode, content) in BITNAMI_TOP {
         writer.file(name, mode, content.as_bytes())?;
     }
-    for (name, program) in
-        [("mariadb", "mariadb"), ("mariadb-admin", "mariadb-admin"), ("mysql", "mariadb"), ("mysqladmin", "mariadb-admin")]
-    {
-        writer.symlink(&format!("opt/bitnami/mariadb/bin/{name}"), &format!("/usr/bin/{program}"))?;
+    for (name, program) in [
+        ("mariadb", "mariadb"),
+        ("mariadb-admin", "mariadb-admin"),
+        ("mysql", "mariadb"),
+        ("mysqladmin", "mariadb-admin"),
+    ] {
+        writer.symlink(
+            &format!("opt/bitnami/mariadb/bin/{name}"),
+            &format!("/usr/bin/{program}"),
+        )?;
     }
     writer.finish()
 }
@@ -304,7 +441,12 @@ fn bitnami_top(path: &Path) -> Result<Layer> {
 fn top(path: &Path) -> Result<Layer> {
     let (_, mysql, home) = MYSQL;
     let mut writer = LayerWriter::create(path)?;
-    for folder in ["docker-entrypoint-initdb.d", "etc/mysql", "etc/mysql/conf.d", "etc/mysql/mariadb.conf.d"] {
+    for folder in [
+        "docker-entrypoint-initdb.d",
+        "etc/mysql",
+        "etc/mysql/conf.d",
+        "etc/mysql/mariadb.conf.d",
+    ] {
         writer.folder(folder, 0o755, 0)?;
     }
     writer.symlink("etc/mysql/my.cnf", "mariadb.cnf")?;
@@ -326,12 +468,26 @@ mod tests {
 
     #[test]
     fn an_upgrade_goes_between_two_images_whatever_the_archive_has() {
-        let pair = |versions: &[&str]| Pair::of("10.11", &versions.iter().map(ToString::to_string).collect::<Vec<_>>());
+        let pair = |versions: &[&str]| {
+            Pair::of(
+                "10.11",
+                &versions.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            )
+        };
         let two = pair(&["10.11.19", "10.11.18"]).unwrap();
-        assert_eq!((two.newest.image.as_str(), two.newest.version.as_str()), ("bed.local/mariadb:10.11", "10.11.19"));
-        assert_eq!((two.other.image.as_str(), two.other.version.as_str()), ("bed.local/mariadb:10.11.18", "10.11.18"));
+        assert_eq!(
+            (two.newest.image.as_str(), two.newest.version.as_str()),
+            ("bed.local/mariadb:10.11", "10.11.19")
+        );
+        assert_eq!(
+            (two.other.image.as_str(), two.other.version.as_str()),
+            ("bed.local/mariadb:10.11.18", "10.11.18")
+        );
         let one = pair(&["10.11.19"]).unwrap();
-        assert_eq!((one.other.image.as_str(), one.other.version.as_str()), ("bed.local/mariadb:10.11.19-r2", "10.11.19"));
+        assert_eq!(
+            (one.other.image.as_str(), one.other.version.as_str()),
+            ("bed.local/mariadb:10.11.19-r2", "10.11.19")
+        );
         assert_eq!(pair(&[]), None);
     }
 }

@@ -18,7 +18,13 @@ use crate::progress::Progress;
 pub use mariadb::{Pair, Server};
 
 /// The Debian packages that this module's builds need.
-pub const PACKAGES: &[&str] = &["busybox-static", "debian-archive-keyring", "gcc", "libc6-dev", "mmdebstrap"];
+pub const PACKAGES: &[&str] = &[
+    "busybox-static",
+    "debian-archive-keyring",
+    "gcc",
+    "libc6-dev",
+    "mmdebstrap",
+];
 
 /// The archives of all images, built where they are not in the cache.
 ///
@@ -29,7 +35,9 @@ pub fn all(cache: &Cache, progress: &Progress) -> Result<Vec<PathBuf>> {
     // Half of a release's time is waiting for one processor.
     let made = std::thread::scope(|scope| {
         let begin = |release| scope.spawn(move || mariadb::archive(release, cache, progress));
-        mariadb::RELEASES.map(begin).map(|thread| thread.join().expect("it has panicked"))
+        mariadb::RELEASES
+            .map(begin)
+            .map(|thread| thread.join().expect("it has panicked"))
     });
     for archive in made {
         archives.push(archive?);
@@ -58,6 +66,7 @@ pub fn mariadb(series: &str, cache: &Cache) -> Option<PathBuf> {
 /// # Errors
 /// The images have not been built.
 pub fn pair(series: &str) -> Result<Pair> {
-    mariadb::pair(series, &Cache::open()?)
-        .with_context(|| format!("The images of MariaDB {series} are not there; run `cargo bed up`."))
+    mariadb::pair(series, &Cache::open()?).with_context(|| {
+        format!("The images of MariaDB {series} are not there; run `cargo bed up`.")
+    })
 }

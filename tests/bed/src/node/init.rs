@@ -9,7 +9,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use rustix::mount::{MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount};
+use rustix::mount::{
+    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_change, unmount,
+};
 use rustix::process::{WaitOptions, wait};
 
 use crate::command::{command, output};
@@ -37,11 +39,19 @@ const WANTED_BY_KUBELET: [(&str, &str); 6] = [
 /// If a mount is refused.
 pub fn run(name: &str, root: &Path) -> Result<()> {
     let whole = MountPropagationFlags::REC;
-    mount_change("/", MountPropagationFlags::PRIVATE | whole).context("/ cannot be made private")?;
+    mount_change("/", MountPropagationFlags::PRIVATE | whole)
+        .context("/ cannot be made private")?;
     mount("proc", "/proc", "proc", MountFlags::empty(), NONE).context("/proc cannot be mounted")?;
     rustix::system::sethostname(name.as_bytes())?;
     // The state of containers, of pod addresses and of pod networks: gone after a reboot, as it should be.
-    mount("tmpfs", "/run", "tmpfs", MountFlags::empty(), Some(c"mode=755")).context("/run cannot be mounted")?;
+    mount(
+        "tmpfs",
+        "/run",
+        "tmpfs",
+        MountFlags::empty(),
+        Some(c"mode=755"),
+    )
+    .context("/run cannot be mounted")?;
     for folder in ["/run/lock", "/run/containerd", "/run/bed"] {
         fs::create_dir_all(folder)?;
     }
@@ -49,7 +59,8 @@ pub fn run(name: &str, root: &Path) -> Result<()> {
     hide_hybrid_cgroups()?;
     // /var/lib last: it hides the node's own folder.
     for folder in ["var/log", "var/lib"] {
-        mount_bind(root.join(folder), Path::new("/").join(folder)).with_context(|| format!("/{folder} cannot be mounted"))?;
+        mount_bind(root.join(folder), Path::new("/").join(folder))
+            .with_context(|| format!("/{folder} cannot be mounted"))?;
     }
     // Pods' mounts must reach the kubelet and the other way round.
     mount_change("/", MountPropagationFlags::SHARED | whole)?;
@@ -71,7 +82,8 @@ fn pretend_settings() -> Result<()> {
         }
         let pretended = Path::new("/run/bed").join(setting.replace('/', "."));
         fs::write(&pretended, format!("{value}\n"))?;
-        mount_bind(&pretended, &real).with_context(|| format!("{} cannot be covered", real.display()))?;
+        mount_bind(&pretended, &real)
+            .with_context(|| format!("{} cannot be covered", real.display()))?;
     }
     Ok(())
 }
@@ -80,7 +92,8 @@ fn pretend_settings() -> Result<()> {
 fn hide_hybrid_cgroups() -> Result<()> {
     let second = Path::new("/sys/fs/cgroup/unified");
     if second.join("cgroup.controllers").exists() {
-        unmount(second, UnmountFlags::DETACH).with_context(|| format!("{} cannot be unmounted", second.display()))?;
+        unmount(second, UnmountFlags::DETACH)
+            .with_context(|| format!("{} cannot be unmounted", second.display()))?;
     }
     Ok(())
 }
@@ -91,7 +104,10 @@ fn mount_volumes(folder: &Path) -> Result<()> {
     fs::create_dir_all(folder)?;
     for entry in fs::read_dir(folder)? {
         let image = entry?.path();
-        if image.extension().is_some_and(|extension| extension == "img") {
+        if image
+            .extension()
+            .is_some_and(|extension| extension == "img")
+        {
             output(command(&["mount", "-o", "loop"]).args([&image, &image.with_extension("")]))?;
         }
     }

@@ -23,36 +23,96 @@ sleep 0.1
 tar -c --numeric-owner ."#;
 
 pub(super) fn requested(bed: &Bed, snapshot: &Value) -> Result<()> {
-    let text = |path| snapshot.pointer(path).and_then(Value::as_str).unwrap_or_default();
+    let text = |path| {
+        snapshot
+            .pointer(path)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    };
     let (namespace, name) = (text("/metadata/namespace"), text("/metadata/name"));
     let status = match text("/spec/volumeSnapshotClassName") {
         class if class == "stuck" || !snapshot["status"].is_null() => return Ok(()),
-        "" | "bed" => take(bed, namespace, name, text("/spec/source/persistentVolumeClaimName"))?,
-        class => json!({"readyToUse": false, "error": {"message": format!("there is no VolumeSnapshotClass {class}")}}),
+        "" | "bed" => take(
+            bed,
+            namespace,
+            name,
+            text("/spec/source/persistentVolumeClaimName"),
+        )?,
+        class => {
+            json!({"readyToUse": false, "error": {"message": format!("there is no VolumeSnapshotClass {class}")}})
+        }
     };
     let patch = json!({"status": status}).to_string();
-    output(&mut bed.kubectl(&["patch", "volumesnapshot", name, "--namespace", namespace, "--type=merge", "--patch", &patch]))
-        .map(drop)
+    output(&mut bed.kubectl(&[
+        "patch",
+        "volumesnapshot",
+        name,
+        "--namespace",
+        namespace,
+        "--type=merge",
+        "--patch",
+        &patch,
+    ]))
+    .map(drop)
 }
 
 fn take(bed: &Bed, namespace: &str, name: &str, claim: &str) -> Result<Value> {
-    let claim: Value =
-        serde_json::from_str(&output(&mut bed.kubectl(&["get", "pvc", claim, "--namespace", namespace, "--output=json"]))?)?;
-    let node =
-        claim["metadata"]["annotations"]["volume.kubernetes.io/selected-node"].as_str().context("The claim has no node.")?;
-    let place = format!("/var/lib/{VOLUMES}/{}", claim["spec"]["volumeName"].as_str().context("The claim is not bound.")?);
-    let mut command = bed.node_named(node)?.run(&["sh", "-c", ARCHIVE, "archive", &place])?;
-    ensure!(command.stdout(File::create(archive(bed, namespace, name)?)?).status()?.success(), "{place} cannot be archived");
+    let claim: Value = serde_json::from_str(&output(&mut bed.kubectl(&[
+        "get",
+        "pvc",
+        claim,
+        "--namespace",
+        namespace,
+        "--output=json",
+    ]))?)?;
+    let node = claim["metadata"]["annotations"]["volume.kubernetes.io/selected-node"]
+        .as_str()
+        .context("The claim has no node.")?;
+    let place = format!(
+        "/var/lib/{VOLUMES}/{}",
+        claim["spec"]["volumeName"]
+            .as_str()
+            .context("The claim is not bound.")?
+    );
+    let mut command = bed
+        .node_named(node)?
+        .run(&["sh", "-c", ARCHIVE, "archive", &place])?;
+    ensure!(
+        command
+            .stdout(File::create(archive(bed, namespace, name)?)?)
+            .status()?
+            .success(),
+        "{place} cannot be archived"
+    );
     let now = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
     let size = &claim["status"]["capacity"]["storage"];
-    Ok(json!({"boundVolumeSnapshotContentName": name, "creationTime": now, "readyToUse": true, "restoreSize": size}))
+    Ok(
+        json!({"boundVolumeSnapshotContentName": name, "creationTime": now, "readyToUse": true, "restoreSize": size}),
+    )
 }
 
 /// Fills a new volume.
-pub(super) fn restore(bed: &Bed, namespace: &str, name: &str, node: &str, volume: &str) -> Result<()> {
-    let mut command =
-        bed.node_named(node)?.run(&["tar", "-x", "--numeric-owner", "-C", &format!("/var/lib/{VOLUMES}/{volume}")])?;
-    ensure!(command.stdin(File::open(archive(bed, namespace, name)?)?).status()?.success(), "{name} cannot be restored");
+pub(super) fn restore(
+    bed: &Bed,
+    namespace: &str,
+    name: &str,
+    node: &str,
+    volume: &str,
+) -> Result<()> {
+    let mut command = bed.node_named(node)?.run(&[
+        "tar",
+        "-x",
+        "--numeric-owner",
+        "-C",
+        &format!("/var/lib/{VOLUMES}/{volume}"),
+    ])?;
+    ensure!(
+        command
+            .stdin(File::open(archive(bed, namespace, name)?)?)
+            .status()?
+            .success(),
+        "{name} cannot be restored"
+    );
     Ok(())
 }
 

@@ -29,8 +29,13 @@ impl AuditLog {
     }
 
     fn of(folder: PathBuf) -> Result<Self> {
-        let current = fs::metadata(folder.join("audit.log")).context("the API server writes no audit log")?;
-        Ok(Self { folder, inode: current.ino(), at: current.len() })
+        let current =
+            fs::metadata(folder.join("audit.log")).context("the API server writes no audit log")?;
+        Ok(Self {
+            folder,
+            inode: current.ino(),
+            at: current.len(),
+        })
     }
 
     /// The lines that were written since.
@@ -39,11 +44,18 @@ impl AuditLog {
     /// The log cannot be read, or so much was written that its beginning is gone.
     pub fn since(&self) -> Result<String> {
         let files = files(&self.folder)?;
-        let first = files.iter().position(|(_, inode)| *inode == self.inode).context("the audit log from then is gone")?;
+        let first = files
+            .iter()
+            .position(|(_, inode)| *inode == self.inode)
+            .context("the audit log from then is gone")?;
         let mut written = Vec::new();
         for (number, (path, _)) in files.iter().skip(first).enumerate() {
             let whole = fs::read(path).with_context(|| path.display().to_string())?;
-            let from = if number == 0 { usize::try_from(self.at)? } else { 0 };
+            let from = if number == 0 {
+                usize::try_from(self.at)?
+            } else {
+                0
+            };
             written.extend_from_slice(whole.get(from..).context("the audit log was truncated")?);
         }
         Ok(String::from_utf8_lossy(&written).into_owned())
@@ -62,7 +74,13 @@ fn files(folder: &Path) -> Result<Vec<(PathBuf, u64)>> {
     }
     full.sort();
     full.push(folder.join("audit.log"));
-    full.into_iter().map(|path| fs::metadata(&path).map(|file| (path, file.ino())).map_err(Into::into)).collect()
+    full.into_iter()
+        .map(|path| {
+            fs::metadata(&path)
+                .map(|file| (path, file.ino()))
+                .map_err(Into::into)
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -72,12 +90,20 @@ mod tests {
     use super::*;
 
     fn write(folder: &Path, line: &str) {
-        let mut file = fs::OpenOptions::new().create(true).append(true).open(folder.join("audit.log")).unwrap();
+        let mut file = fs::OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(folder.join("audit.log"))
+            .unwrap();
         writeln!(file, "{line}").unwrap();
     }
 
     fn renamed(folder: &Path, time: &str) {
-        fs::rename(folder.join("audit.log"), folder.join(format!("audit-{time}.log"))).unwrap();
+        fs::rename(
+            folder.join("audit.log"),
+            folder.join(format!("audit-{time}.log")),
+        )
+        .unwrap();
     }
 
     #[test]

@@ -47,21 +47,37 @@ impl Pod {
     /// # Errors
     /// It is on no node yet.
     pub fn node(&self) -> Result<&str> {
-        self.node.as_deref().with_context(|| format!("pod {} is on no node", self.name))
+        self.node
+            .as_deref()
+            .with_context(|| format!("pod {} is on no node", self.name))
     }
 
     /// # Errors
     /// It has no address yet.
     pub fn address(&self) -> Result<&str> {
-        self.ip.as_deref().with_context(|| format!("pod {} has no address", self.name))
+        self.ip
+            .as_deref()
+            .with_context(|| format!("pod {} has no address", self.name))
     }
 
     /// `container`: the one that runs the server.
     fn from(object: &Value, container: &str) -> Self {
-        let text = |path: &str| object.pointer(path).and_then(Value::as_str).map(str::to_owned);
-        let mut containers = object["status"]["containerStatuses"].as_array().into_iter().flatten();
-        let status = containers.find(|status| status["name"] == container).unwrap_or(&Value::Null);
-        let state = status["state"].as_object().and_then(|state| state.iter().next());
+        let text = |path: &str| {
+            object
+                .pointer(path)
+                .and_then(Value::as_str)
+                .map(str::to_owned)
+        };
+        let mut containers = object["status"]["containerStatuses"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let status = containers
+            .find(|status| status["name"] == container)
+            .unwrap_or(&Value::Null);
+        let state = status["state"]
+            .as_object()
+            .and_then(|state| state.iter().next());
         Self {
             name: text("/metadata/name").unwrap_or_default(),
             uid: text("/metadata/uid").unwrap_or_default(),
@@ -87,13 +103,23 @@ impl Cluster {
     /// # Errors
     /// The API server refuses an object.
     pub fn create(bed: &Bed, shape: Shape) -> Result<Self> {
-        let secrets =
-            Secrets { root: random("root", 16)?, writer: random("writer", 16)?, replication: random("replication", 16)? };
+        let secrets = Secrets {
+            root: random("root", 16)?,
+            writer: random("writer", 16)?,
+            replication: random("replication", 16)?,
+        };
         let namespace = random(&shape.name().replace('_', "-"), 6)?;
-        let cluster = Self { bed: bed.clone(), namespace, shape, secrets, poller: Poller::new(bed, SOON)? };
+        let cluster = Self {
+            bed: bed.clone(),
+            namespace,
+            shape,
+            secrets,
+            poller: Poller::new(bed, SOON)?,
+        };
         let label = json!({LABEL: "yes"});
-        let mut items =
-            vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": cluster.namespace, "labels": label}})];
+        let mut items = vec![
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": cluster.namespace, "labels": label}}),
+        ];
         items.extend(cluster.shape.objects(&cluster.secrets));
         cluster.apply(&items)?;
         Ok(cluster)
@@ -102,7 +128,13 @@ impl Cluster {
     /// The same cluster after it was scaled to this size.
     #[must_use]
     pub fn with_members(&self, members: u32) -> Self {
-        Self { shape: Shape { members, ..self.shape.clone() }, ..self.clone() }
+        Self {
+            shape: Shape {
+                members,
+                ..self.shape.clone()
+            },
+            ..self.clone()
+        }
     }
 
     /// Waits until a new cluster is healthy; makes the primary of a replication set writable, as its administrator would.
@@ -122,7 +154,9 @@ impl Cluster {
     /// The API server refuses one.
     pub fn apply(&self, objects: &[Value]) -> Result<()> {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-        let apply = self.bed.kubectl(&["-n", &self.namespace, "apply", "-f", "-"]);
+        let apply = self
+            .bed
+            .kubectl(&["-n", &self.namespace, "apply", "-f", "-"]);
         output(apply, &list.to_string(), SOON).map(drop)
     }
 
@@ -131,7 +165,11 @@ impl Cluster {
     /// # Errors
     /// It ends with another code than 0.
     pub fn kubectl(&self, args: &[&str]) -> Result<String> {
-        output(self.bed.kubectl(&[&["-n", &self.namespace], args].concat()), "", SOON)
+        output(
+            self.bed.kubectl(&[&["-n", &self.namespace], args].concat()),
+            "",
+            SOON,
+        )
     }
 
     /// An object as JSON.
@@ -156,7 +194,10 @@ impl Cluster {
         let of_set = |pod: &&Value| pod["metadata"]["ownerReferences"][0]["kind"] == "StatefulSet";
         let container = self.shape.layout().container;
         let all = list["items"].as_array().into_iter().flatten();
-        let mut pods: Vec<_> = all.filter(of_set).map(|pod| Pod::from(pod, container)).collect();
+        let mut pods: Vec<_> = all
+            .filter(of_set)
+            .map(|pod| Pod::from(pod, container))
+            .collect();
         pods.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(pods)
     }
@@ -172,7 +213,10 @@ impl Cluster {
     /// # Errors
     /// There is no such pod.
     pub fn pod_named(&self, name: &str) -> Result<Pod> {
-        Ok(Pod::from(&self.get(&format!("pod/{name}"))?, self.shape.layout().container))
+        Ok(Pod::from(
+            &self.get(&format!("pod/{name}"))?,
+            self.shape.layout().container,
+        ))
     }
 
     /// Runs SQL in the pod as root through its socket, as `kubectl exec` does it; returns tab-separated rows.
@@ -183,7 +227,11 @@ impl Cluster {
         // The password goes ahead of the SQL: some shapes have none in the environment.
         let client = "IFS= read -r MYSQL_PWD; export MYSQL_PWD; exec mariadb -uroot -N -B --raw --connect-timeout=3";
         let ended = self.exec(ordinal, client, &format!("{}\n{sql}", self.secrets.root))?;
-        ensure!(ended.is_success(), "{NAME}-{ordinal} refuses `{sql}`: {}", ended.stderr.trim());
+        ensure!(
+            ended.is_success(),
+            "{NAME}-{ordinal} refuses `{sql}`: {}",
+            ended.stderr.trim()
+        );
         Ok(ended.stdout.trim_end().to_owned())
     }
 
@@ -193,7 +241,19 @@ impl Cluster {
     /// It is not done within a minute.
     pub fn exec(&self, ordinal: u32, script: &str, stdin: &str) -> Result<Ended> {
         let pod = format!("{NAME}-{ordinal}");
-        let args = ["-n", &self.namespace, "exec", "-i", &pod, "-c", self.shape.layout().container, "--", "sh", "-c", script];
+        let args = [
+            "-n",
+            &self.namespace,
+            "exec",
+            "-i",
+            &pod,
+            "-c",
+            self.shape.layout().container,
+            "--",
+            "sh",
+            "-c",
+            script,
+        ];
         run(self.bed.kubectl(&args), stdin, 2 * SOON)
     }
 
@@ -202,7 +262,11 @@ impl Cluster {
     /// # Errors
     /// The server does not respond within 2 s.
     pub fn connect(&self, pod: &Pod) -> Result<Conn> {
-        self.connect_as((pod.address()?, self.shape.layout().port), "root", &self.secrets.root)
+        self.connect_as(
+            (pod.address()?, self.shape.layout().port),
+            "root",
+            &self.secrets.root,
+        )
     }
 
     /// As [`Self::connect`], as the account of the writers.
@@ -252,25 +316,53 @@ impl Cluster {
     /// The first problem.
     pub fn look(&self) -> Result<()> {
         let pods = self.pods()?;
-        ensure!(pods.len() == self.shape.members as usize, "{} of {} pods", pods.len(), self.shape.members);
+        ensure!(
+            pods.len() == self.shape.members as usize,
+            "{} of {} pods",
+            pods.len(),
+            self.shape.members
+        );
         if let Some(pod) = pods.iter().find(|pod| !pod.ready) {
-            bail!("pod {} is not ready ({}, {})", pod.name, pod.phase, pod.container);
+            bail!(
+                "pod {} is not ready ({}, {})",
+                pod.name,
+                pod.phase,
+                pod.container
+            );
         }
         match self.shape.kind {
             Kind::Galera => self.look_galera(&pods),
             Kind::Replication => self.look_replication(&pods),
             // By the socket: one of them requires TLS otherwise.
-            Kind::Single | Kind::Independent => self.shape.ordinals().try_for_each(|ordinal| self.sql(ordinal, "DO 1").map(drop)),
+            Kind::Single | Kind::Independent => self
+                .shape
+                .ordinals()
+                .try_for_each(|ordinal| self.sql(ordinal, "DO 1").map(drop)),
         }?;
-        if self.shape.source == Source::Operator { self.look_operator() } else { Ok(()) }
+        if self.shape.source == Source::Operator {
+            self.look_operator()
+        } else {
+            Ok(())
+        }
     }
 
     /// All conditions of the operator's object are True.
     fn look_operator(&self) -> Result<()> {
         let object = self.get(&self.shape.target())?;
-        let conditions = || object["status"]["conditions"].as_array().into_iter().flatten();
-        ensure!(conditions().any(|one| one["type"] == "Ready"), "the operator has not reported a condition yet");
-        let doubts: Vec<_> = conditions().filter(|one| one["status"] != "True").map(|one| &one["message"]).collect();
+        let conditions = || {
+            object["status"]["conditions"]
+                .as_array()
+                .into_iter()
+                .flatten()
+        };
+        ensure!(
+            conditions().any(|one| one["type"] == "Ready"),
+            "the operator has not reported a condition yet"
+        );
+        let doubts: Vec<_> = conditions()
+            .filter(|one| one["status"] != "True")
+            .map(|one| &one["message"])
+            .collect();
         ensure!(doubts.is_empty(), "the operator reports {doubts:?}");
         Ok(())
     }
@@ -283,7 +375,10 @@ impl Cluster {
             views.push((view.state_uuid, view.members));
         }
         views.dedup();
-        ensure!(views.len() == 1, "members see different clusters: {views:?}");
+        ensure!(
+            views.len() == 1,
+            "members see different clusters: {views:?}"
+        );
         Ok(())
     }
 
@@ -296,7 +391,11 @@ impl Cluster {
             }
             let replica: Option<mysql::Row> = server.query_first("SHOW ALL SLAVES STATUS")?;
             let Some(row) = replica else { continue };
-            let text = |column: &str| row.get_opt::<String, _>(column).and_then(Result::ok).unwrap_or_default();
+            let text = |column: &str| {
+                row.get_opt::<String, _>(column)
+                    .and_then(Result::ok)
+                    .unwrap_or_default()
+            };
             let (io, sql) = (text("Slave_IO_Running"), text("Slave_SQL_Running"));
             ensure!(
                 (io.as_str(), sql.as_str()) == ("Yes", "Yes"),
@@ -316,8 +415,12 @@ impl Cluster {
     /// # Errors
     /// The server does not respond.
     pub fn source_of(&self, ordinal: u32) -> Result<Option<String>> {
-        let row: Option<mysql::Row> = self.connect(&self.pod(ordinal)?)?.query_first("SHOW ALL SLAVES STATUS")?;
-        let host = row.and_then(|row| row.get_opt::<String, _>("Master_Host")).and_then(Result::ok);
+        let row: Option<mysql::Row> = self
+            .connect(&self.pod(ordinal)?)?
+            .query_first("SHOW ALL SLAVES STATUS")?;
+        let host = row
+            .and_then(|row| row.get_opt::<String, _>("Master_Host"))
+            .and_then(Result::ok);
         Ok(host.filter(|host| !host.is_empty()))
     }
 
@@ -326,7 +429,9 @@ impl Cluster {
     /// # Errors
     /// The server refuses.
     pub fn open(&self, ordinal: u32) -> Result<()> {
-        Ok(self.connect(&self.pod(ordinal)?)?.query_drop("SET GLOBAL read_only=0")?)
+        Ok(self
+            .connect(&self.pod(ordinal)?)?
+            .query_drop("SET GLOBAL read_only=0")?)
     }
 
     /// The folder of a pod's data volume on its node.
@@ -334,10 +439,19 @@ impl Cluster {
     /// # Errors
     /// It has no volume yet.
     pub fn volume(&self, ordinal: u32) -> Result<PathBuf> {
-        let claim = self.get(&format!("pvc/{}-{NAME}-{ordinal}", self.shape.layout().claim))?;
-        let volume = claim["spec"]["volumeName"].as_str().context("the claim is not bound")?;
+        let claim = self.get(&format!(
+            "pvc/{}-{NAME}-{ordinal}",
+            self.shape.layout().claim
+        ))?;
+        let volume = claim["spec"]["volumeName"]
+            .as_str()
+            .context("the claim is not bound")?;
         let volume = self.get(&format!("pv/{volume}"))?;
-        Ok(PathBuf::from(volume["spec"]["local"]["path"].as_str().context("no local volume")?))
+        Ok(PathBuf::from(
+            volume["spec"]["local"]["path"]
+                .as_str()
+                .context("no local volume")?,
+        ))
     }
 
     /// Deletes the namespace without waiting for its end.
@@ -345,7 +459,8 @@ impl Cluster {
     /// # Errors
     /// The API server refuses.
     pub fn delete(&self) -> Result<()> {
-        self.kubectl(&["delete", "namespace", &self.namespace, "--wait=false"]).map(drop)
+        self.kubectl(&["delete", "namespace", &self.namespace, "--wait=false"])
+            .map(drop)
     }
 }
 
@@ -355,19 +470,46 @@ impl Cluster {
 /// They are not gone within two minutes.
 pub fn delete_leftovers(bed: &Bed) -> Result<()> {
     release_pods(bed)?;
-    let delete = bed.kubectl(&["delete", "namespace", "-l", &format!("{LABEL}=yes"), "--timeout=120s"]);
+    let delete = bed.kubectl(&[
+        "delete",
+        "namespace",
+        "-l",
+        &format!("{LABEL}=yes"),
+        "--timeout=120s",
+    ]);
     output(delete, "", Duration::from_secs(130)).map(drop)
 }
 
 /// Removes the finalizer that a killed `rebuild` has left on a pod: its namespace could not be deleted.
 fn release_pods(bed: &Bed) -> Result<()> {
-    let pods: Value = serde_json::from_str(&output(bed.kubectl(&["get", "pods", "-A", "-o", "json"]), "", SOON)?)?;
-    let is_held =
-        |pod: &&Value| pod["metadata"]["finalizers"].as_array().is_some_and(|all| all.contains(&json!("kubectl-mariadb/parked")));
-    for pod in pods["items"].as_array().into_iter().flatten().filter(is_held) {
+    let pods: Value = serde_json::from_str(&output(
+        bed.kubectl(&["get", "pods", "-A", "-o", "json"]),
+        "",
+        SOON,
+    )?)?;
+    let is_held = |pod: &&Value| {
+        pod["metadata"]["finalizers"]
+            .as_array()
+            .is_some_and(|all| all.contains(&json!("kubectl-mariadb/parked")))
+    };
+    for pod in pods["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(is_held)
+    {
         let text = |field: &str| pod["metadata"][field].as_str().unwrap_or_default();
         let change = r#"{"metadata":{"finalizers":null}}"#;
-        let patch = ["-n", text("namespace"), "patch", "pod", text("name"), "--type=merge", "-p", change];
+        let patch = [
+            "-n",
+            text("namespace"),
+            "patch",
+            "pod",
+            text("name"),
+            "--type=merge",
+            "-p",
+            change,
+        ];
         output(bed.kubectl(&patch), "", SOON)?;
     }
     Ok(())
@@ -394,12 +536,17 @@ impl Wsrep {
     /// The server does not respond.
     pub fn of(server: &mut Conn) -> Result<Self> {
         let rows: Vec<(String, String)> = server.query("SHOW GLOBAL STATUS LIKE 'wsrep%'")?;
-        let members = server.query("SELECT node_name FROM mysql.wsrep_cluster_members ORDER BY 1")?;
+        let members =
+            server.query("SELECT node_name FROM mysql.wsrep_cluster_members ORDER BY 1")?;
         Ok(Self::from_rows(&rows, members))
     }
 
     fn from_rows(rows: &[(String, String)], members: Vec<String>) -> Self {
-        let value = |name: &str| rows.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value.as_str());
+        let value = |name: &str| {
+            rows.iter()
+                .find(|(key, _)| key == name)
+                .map_or("", |(_, value)| value.as_str())
+        };
         Self {
             status: value("wsrep_cluster_status").to_owned(),
             state: value("wsrep_local_state_comment").to_owned(),
@@ -424,7 +571,9 @@ impl Wsrep {
 /// `prefix-` and random hexadecimal digits.
 fn random(prefix: &str, digits: usize) -> Result<String> {
     let mut bytes = [0_u8; 8];
-    File::open("/dev/urandom").and_then(|mut source| source.read_exact(&mut bytes)).context("no random numbers")?;
+    File::open("/dev/urandom")
+        .and_then(|mut source| source.read_exact(&mut bytes))
+        .context("no random numbers")?;
     let word = format!("{:016x}", u64::from_le_bytes(bytes));
     Ok(format!("{prefix}-{}", &word[..digits.min(16)]))
 }
@@ -443,8 +592,14 @@ mod tests {
             ]},
         });
         let pod = Pod::from(&object, "mariadb");
-        assert_eq!((pod.container.as_str(), pod.restarts, pod.node().unwrap()), ("waiting: CrashLoopBackOff", 4, "n2"));
-        assert_eq!(pod.address().unwrap_err().to_string(), "pod db-1 has no address");
+        assert_eq!(
+            (pod.container.as_str(), pod.restarts, pod.node().unwrap()),
+            ("waiting: CrashLoopBackOff", 4, "n2")
+        );
+        assert_eq!(
+            pod.address().unwrap_err().to_string(),
+            "pod db-1 has no address"
+        );
     }
 
     #[test]
@@ -459,7 +614,9 @@ mod tests {
             ]
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
         };
-        let well = |uuid: &str| Wsrep::from_rows(&rows(uuid), vec!["db-0".into(), "db-1".into()]).is_well(2);
+        let well = |uuid: &str| {
+            Wsrep::from_rows(&rows(uuid), vec!["db-0".into(), "db-1".into()]).is_well(2)
+        };
         assert!(well("6b1f0000-0000-11f1-0000-000000000000"));
         assert!(!well("00000000-0000-0000-0000-000000000000"));
     }

@@ -53,7 +53,9 @@ impl Lasting {
     }
 
     fn heal_once(&mut self) -> Result<()> {
-        let Some(fault) = self.fault.take() else { return Ok(()) };
+        let Some(fault) = self.fault.take() else {
+            return Ok(());
+        };
         self.faults.undo(&fault)?;
         self.faults.ledger.end(self.id)
     }
@@ -70,7 +72,10 @@ impl Drop for Lasting {
 impl Faults {
     #[must_use]
     pub fn of(bed: &Bed) -> Self {
-        Self { bed: bed.clone(), ledger: Ledger::at(bed.layout().root()) }
+        Self {
+            bed: bed.clone(),
+            ledger: Ledger::at(bed.layout().root()),
+        }
     }
 
     /// Undoes faults of earlier runs, the newest first; all are tried. Only for the run that has claimed the ledger.
@@ -110,8 +115,15 @@ impl Faults {
         for pod in pods {
             processes.extend(self.processes(pod, "mariadbd")?);
         }
-        let names = pods.iter().map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(",");
-        let id = self.ledger.begin(&Fault::Killed { pod: names, processes: processes.clone() })?;
+        let names = pods
+            .iter()
+            .map(|pod| pod.name.as_str())
+            .collect::<Vec<_>>()
+            .join(",");
+        let id = self.ledger.begin(&Fault::Killed {
+            pod: names,
+            processes: processes.clone(),
+        })?;
         for process in &processes {
             process.signal(Signal::KILL)?;
         }
@@ -126,9 +138,17 @@ impl Faults {
     /// There is none, or it cannot be stopped.
     pub fn pause(&self, pod: &Pod, command: &str) -> Result<Lasting> {
         let processes = self.processes(pod, command)?;
-        self.last(Fault::Paused { pod: pod.name.clone(), processes: processes.clone() }, || {
-            processes.iter().try_for_each(|process| process.signal(Signal::STOP))
-        })
+        self.last(
+            Fault::Paused {
+                pod: pod.name.clone(),
+                processes: processes.clone(),
+            },
+            || {
+                processes
+                    .iter()
+                    .try_for_each(|process| process.signal(Signal::STOP))
+            },
+        )
     }
 
     /// Deletes pods at one moment, with their normal grace, and does not wait.
@@ -136,7 +156,9 @@ impl Faults {
     /// # Errors
     /// The API server refuses.
     pub fn delete_pods(&self, namespace: &str, pods: &[&str]) -> Result<()> {
-        let id = self.ledger.begin(&Fault::PodsDeleted { pods: pods.iter().map(|pod| (*pod).to_owned()).collect() })?;
+        let id = self.ledger.begin(&Fault::PodsDeleted {
+            pods: pods.iter().map(|pod| (*pod).to_owned()).collect(),
+        })?;
         let args = [&["-n", namespace, "delete", "pod", "--wait=false"], pods].concat();
         output(self.bed.kubectl(&args), "", SOON)?;
         self.ledger.end(id)
@@ -147,7 +169,12 @@ impl Faults {
     /// # Errors
     /// There is no such node, or it cannot be switched off.
     pub fn power_off(&self, node: &str) -> Result<Lasting> {
-        self.last(Fault::PoweredOff { node: node.to_owned() }, || self.bed.node_named(node)?.power_off())
+        self.last(
+            Fault::PoweredOff {
+                node: node.to_owned(),
+            },
+            || self.bed.node_named(node)?.power_off(),
+        )
     }
 
     /// Pulls the network cable of a node: the API server loses it too.
@@ -155,7 +182,12 @@ impl Faults {
     /// # Errors
     /// The link cannot be set down.
     pub fn unplug(&self, node: &str) -> Result<Lasting> {
-        self.last(Fault::Unplugged { node: node.to_owned() }, || self.bed.node_named(node)?.cut())
+        self.last(
+            Fault::Unplugged {
+                node: node.to_owned(),
+            },
+            || self.bed.node_named(node)?.cut(),
+        )
     }
 
     /// Drops packets that a node sends or receives; [`Self::unplug`] is the same for both directions.
@@ -170,7 +202,9 @@ impl Faults {
         if way != Way::In {
             rules.push(words("POSTROUTING -t mangle -o eth0 -j DROP"));
         }
-        self.drop_packets(vec![(node.to_owned(), rules)])?.pop().context("one node gives one fault")
+        self.drop_packets(vec![(node.to_owned(), rules)])?
+            .pop()
+            .context("one node gives one fault")
     }
 
     /// Makes a network partition between two groups of pods; the API server, the probes and the tests still reach both.
@@ -198,13 +232,20 @@ impl Faults {
     /// # Errors
     /// The rate cannot be set.
     pub fn slow(&self, node: &str, rate: &str) -> Result<Lasting> {
-        self.last(Fault::Slowed { node: node.to_owned() }, || {
-            for mut command in self.shapers(node, "replace")? {
-                command.args(["root", "tbf", "rate", rate, "burst", "16kb", "latency", "400ms"]);
-                output(command, "", SOON)?;
-            }
-            Ok(())
-        })
+        self.last(
+            Fault::Slowed {
+                node: node.to_owned(),
+            },
+            || {
+                for mut command in self.shapers(node, "replace")? {
+                    command.args([
+                        "root", "tbf", "rate", rate, "burst", "16kb", "latency", "400ms",
+                    ]);
+                    output(command, "", SOON)?;
+                }
+                Ok(())
+            },
+        )
     }
 
     /// Fills the volume mounted at `folder` on `node` until `used` of its bytes (0 to 1) are taken.
@@ -213,19 +254,38 @@ impl Faults {
     /// The folder is not there or shares the machine's disk, or the file cannot be made.
     pub fn fill(&self, node: &str, folder: &Path, used: f64) -> Result<Lasting> {
         let path = folder.join("ballast");
-        self.last(Fault::Filled { node: node.to_owned(), path: path.clone() }, || {
-            let mounted = self.on_node(node, folder)?;
-            let above = mounted.parent().context("a volume has a folder above it")?;
-            let shared = fs::metadata(&mounted)?.dev() == fs::metadata(above)?.dev();
-            ensure!(!shared, "the volume {} has no size of its own; use the storage class bed-ext4", folder.display());
-            let volume = rustix::fs::statvfs(&mounted)?;
-            let taken = volume.f_blocks - volume.f_bavail;
-            #[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-            let wanted = (volume.f_blocks as f64 * used) as u64;
-            let file = fs::File::create(self.on_node(node, &path)?)?;
-            let size = wanted.saturating_sub(taken) * volume.f_frsize;
-            Ok(rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, size)?)
-        })
+        self.last(
+            Fault::Filled {
+                node: node.to_owned(),
+                path: path.clone(),
+            },
+            || {
+                let mounted = self.on_node(node, folder)?;
+                let above = mounted.parent().context("a volume has a folder above it")?;
+                let shared = fs::metadata(&mounted)?.dev() == fs::metadata(above)?.dev();
+                ensure!(
+                    !shared,
+                    "the volume {} has no size of its own; use the storage class bed-ext4",
+                    folder.display()
+                );
+                let volume = rustix::fs::statvfs(&mounted)?;
+                let taken = volume.f_blocks - volume.f_bavail;
+                #[allow(
+                    clippy::cast_precision_loss,
+                    clippy::cast_possible_truncation,
+                    clippy::cast_sign_loss
+                )]
+                let wanted = (volume.f_blocks as f64 * used) as u64;
+                let file = fs::File::create(self.on_node(node, &path)?)?;
+                let size = wanted.saturating_sub(taken) * volume.f_frsize;
+                Ok(rustix::fs::fallocate(
+                    &file,
+                    rustix::fs::FallocateFlags::empty(),
+                    0,
+                    size,
+                )?)
+            },
+        )
     }
 
     /// Kills the API server; healing starts it and waits until it responds.
@@ -265,14 +325,25 @@ impl Faults {
     /// # Errors
     /// The node does not run.
     pub fn on_node(&self, node: &str, path: &Path) -> Result<PathBuf> {
-        let init = self.bed.node_named(node)?.pid().with_context(|| format!("node {node} is switched off"))?;
-        Ok(PathBuf::from(format!("/proc/{init}/root")).join(path.strip_prefix("/").unwrap_or(path)))
+        let init = self
+            .bed
+            .node_named(node)?
+            .pid()
+            .with_context(|| format!("node {node} is switched off"))?;
+        Ok(
+            PathBuf::from(format!("/proc/{init}/root"))
+                .join(path.strip_prefix("/").unwrap_or(path)),
+        )
     }
 
     fn last(&self, fault: Fault, act: impl FnOnce() -> Result<()>) -> Result<Lasting> {
         let id = self.ledger.begin(&fault)?;
         // Half a fault is healed by the drop.
-        let lasting = Lasting { faults: self.clone(), id, fault: Some(fault) };
+        let lasting = Lasting {
+            faults: self.clone(),
+            id,
+            fault: Some(fault),
+        };
         act()?;
         Ok(lasting)
     }
@@ -281,26 +352,43 @@ impl Faults {
         per_node
             .into_iter()
             .map(|(node, rules)| {
-                self.last(Fault::Dropping { node: node.clone(), rules: rules.clone() }, || {
-                    rules.iter().try_for_each(|rule| self.iptables(&node, "-I", rule).map(drop))
-                })
+                self.last(
+                    Fault::Dropping {
+                        node: node.clone(),
+                        rules: rules.clone(),
+                    },
+                    || {
+                        rules
+                            .iter()
+                            .try_for_each(|rule| self.iptables(&node, "-I", rule).map(drop))
+                    },
+                )
             })
             .collect()
     }
 
     fn undo(&self, fault: &Fault) -> Result<()> {
-        if fault.node().is_some_and(|node| self.bed.node_named(node).is_err()) {
+        if fault
+            .node()
+            .is_some_and(|node| self.bed.node_named(node).is_err())
+        {
             return Ok(()); // The bed has fewer nodes than it had.
         }
         match fault {
             Fault::Killed { .. } | Fault::PodsDeleted { .. } => Ok(()),
-            Fault::Paused { processes, .. } => processes.iter().try_for_each(|process| process.signal(Signal::CONT)),
+            Fault::Paused { processes, .. } => processes
+                .iter()
+                .try_for_each(|process| process.signal(Signal::CONT)),
             Fault::PoweredOff { node } => self.bed.node_named(node)?.power_on(),
             Fault::Unplugged { node } => self.bed.node_named(node)?.heal(),
             Fault::Dropping { node, rules } => {
                 // A node that lost its power lost its rules: only what is there is taken away.
-                let there = |rule: &&Vec<String>| self.iptables(node, "-C", rule).is_ok_and(|found| found);
-                rules.iter().filter(there).try_for_each(|rule| self.iptables(node, "-D", rule).map(drop))
+                let there =
+                    |rule: &&Vec<String>| self.iptables(node, "-C", rule).is_ok_and(|found| found);
+                rules
+                    .iter()
+                    .filter(there)
+                    .try_for_each(|rule| self.iptables(node, "-D", rule).map(drop))
             }
             Fault::Slowed { node } => {
                 for mut command in self.shapers(node, "del")? {
@@ -311,7 +399,9 @@ impl Faults {
                 Ok(())
             }
             Fault::Filled { node, path } => match fs::remove_file(self.on_node(node, path)?) {
-                Err(why) if why.kind() != std::io::ErrorKind::NotFound => Err(why).context("the ballast cannot be removed"),
+                Err(why) if why.kind() != std::io::ErrorKind::NotFound => {
+                    Err(why).context("the ballast cannot be removed")
+                }
                 _ => Ok(()),
             },
             Fault::ApiServerDown => self.bed.api_server().start(),
@@ -325,7 +415,12 @@ impl Faults {
         command.args(["-w", verb]).args(rule);
         let ended = run(command, "", SOON)?;
         if verb != "-C" && !ended.is_success() {
-            bail!("iptables {verb} {} on {}: {}", rule.join(" "), node.name(), ended.stderr.trim());
+            bail!(
+                "iptables {verb} {} on {}: {}",
+                rule.join(" "),
+                node.name(),
+                ended.stderr.trim()
+            );
         }
         Ok(ended.is_success())
     }
@@ -334,7 +429,14 @@ impl Faults {
     fn shapers(&self, node: &str, verb: &str) -> Result<[Command; 2]> {
         let node = self.bed.node_named(node)?.layout().clone();
         let mut outer = Command::new("tc");
-        outer.args(["-n", self.bed.layout().name(), "qdisc", verb, "dev", &node.cable()]);
+        outer.args([
+            "-n",
+            self.bed.layout().name(),
+            "qdisc",
+            verb,
+            "dev",
+            &node.cable(),
+        ]);
         let mut inner = Command::new("tc");
         inner.args(["-n", &node.network_name(), "qdisc", verb, "dev", "eth0"]);
         Ok([outer, inner])
@@ -344,7 +446,9 @@ impl Faults {
 /// A program of the host in the network of a node.
 fn in_network(node: &NodeLayout, program: &str) -> Command {
     let mut command = Command::new("nsenter");
-    command.arg(format!("--net={}", node.network().display())).args(["--", program]);
+    command
+        .arg(format!("--net={}", node.network().display()))
+        .args(["--", program]);
     command
 }
 

@@ -16,10 +16,14 @@ use crate::Bed;
 /// # Errors
 /// The folder cannot be made.
 pub fn folder(bed: &Bed, trial: &str) -> Result<PathBuf> {
-    let plain = trial.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.' && c != '_', "-");
+    let plain = trial.replace(
+        |c: char| !c.is_ascii_alphanumeric() && c != '.' && c != '_',
+        "-",
+    );
     let folder = bed.layout().root().join("kept").join(plain);
     if folder.exists() {
-        fs::remove_dir_all(&folder).with_context(|| format!("{} cannot be removed", folder.display()))?;
+        fs::remove_dir_all(&folder)
+            .with_context(|| format!("{} cannot be removed", folder.display()))?;
     }
     fs::create_dir_all(&folder).with_context(|| format!("{} cannot be made", folder.display()))?;
     Ok(folder)
@@ -31,25 +35,86 @@ pub fn keep(bed: &Bed, cluster: Option<&Cluster>, folder: &Path) {
     if let Some(cluster) = cluster {
         let namespace = cluster.namespace.as_str();
         let objects = "statefulset,pod,pvc,service,endpointslice,pdb,configmap,job";
-        save(bed, folder, "objects.yaml", &["-n", namespace, "get", objects, "-o", "yaml"]);
-        save(bed, folder, "pods.txt", &["-n", namespace, "get", "pods", "-o", "wide"]);
-        save(bed, folder, "events.txt", &["-n", namespace, "get", "events", "--sort-by=.metadata.creationTimestamp"]);
+        save(
+            bed,
+            folder,
+            "objects.yaml",
+            &["-n", namespace, "get", objects, "-o", "yaml"],
+        );
+        save(
+            bed,
+            folder,
+            "pods.txt",
+            &["-n", namespace, "get", "pods", "-o", "wide"],
+        );
+        save(
+            bed,
+            folder,
+            "events.txt",
+            &[
+                "-n",
+                namespace,
+                "get",
+                "events",
+                "--sort-by=.metadata.creationTimestamp",
+            ],
+        );
         if cluster.shape.source == Source::Operator {
-            save(bed, folder, "operator.yaml", &["-n", namespace, "get", "mariadb,backup,physicalbackup", "-o", "yaml"]);
-            save(bed, folder, "operator.log", &["-n", "mariadb-operator", "logs", "deployment/mariadb-operator", "--timestamps"]);
+            save(
+                bed,
+                folder,
+                "operator.yaml",
+                &[
+                    "-n",
+                    namespace,
+                    "get",
+                    "mariadb,backup,physicalbackup",
+                    "-o",
+                    "yaml",
+                ],
+            );
+            save(
+                bed,
+                folder,
+                "operator.log",
+                &[
+                    "-n",
+                    "mariadb-operator",
+                    "logs",
+                    "deployment/mariadb-operator",
+                    "--timestamps",
+                ],
+            );
         }
         for pod in cluster.shape.pods() {
             save(
                 bed,
                 folder,
                 &format!("{pod}.log"),
-                &["-n", namespace, "logs", &pod, "--timestamps", "--all-containers", "--prefix"],
+                &[
+                    "-n",
+                    namespace,
+                    "logs",
+                    &pod,
+                    "--timestamps",
+                    "--all-containers",
+                    "--prefix",
+                ],
             );
             save(
                 bed,
                 folder,
                 &format!("{pod}.previous.log"),
-                &["-n", namespace, "logs", &pod, "--timestamps", "-c", cluster.shape.layout().container, "-p"],
+                &[
+                    "-n",
+                    namespace,
+                    "logs",
+                    &pod,
+                    "--timestamps",
+                    "-c",
+                    cluster.shape.layout().container,
+                    "-p",
+                ],
             );
         }
     }
@@ -58,7 +123,11 @@ pub fn keep(bed: &Bed, cluster: Option<&Cluster>, folder: &Path) {
 
 fn save(bed: &Bed, folder: &Path, file: &str, args: &[&str]) {
     if let Ok(ended) = run(bed.kubectl(args), "", Duration::from_secs(15)) {
-        let text = if ended.is_success() { ended.stdout } else { ended.stderr };
+        let text = if ended.is_success() {
+            ended.stdout
+        } else {
+            ended.stderr
+        };
         fs::write(folder.join(file), text).ok();
     }
 }

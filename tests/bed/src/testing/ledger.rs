@@ -17,9 +17,15 @@ use crate::process::Process;
 #[serde(rename_all = "camelCase")]
 pub enum Fault {
     /// Processes got SIGKILL: their container restarts by itself.
-    Killed { pod: String, processes: Vec<Process> },
+    Killed {
+        pod: String,
+        processes: Vec<Process>,
+    },
     /// Processes got SIGSTOP.
-    Paused { pod: String, processes: Vec<Process> },
+    Paused {
+        pod: String,
+        processes: Vec<Process>,
+    },
     /// Pods were deleted: their set makes new ones.
     PodsDeleted { pods: Vec<String> },
     /// The machine lost its power.
@@ -27,7 +33,10 @@ pub enum Fault {
     /// The network cable was pulled, both ways.
     Unplugged { node: String },
     /// Packets are dropped by these rules, each an argument list of `iptables` after `-I`.
-    Dropping { node: String, rules: Vec<Vec<String>> },
+    Dropping {
+        node: String,
+        rules: Vec<Vec<String>>,
+    },
     /// The node's link is slow, both ways.
     Slowed { node: String },
     /// A file that takes the room of a volume; the path is one on the node.
@@ -46,7 +55,10 @@ impl Fault {
             | Self::Dropping { node, .. }
             | Self::Slowed { node }
             | Self::Filled { node, .. } => Some(node),
-            Self::Killed { .. } | Self::Paused { .. } | Self::PodsDeleted { .. } | Self::ApiServerDown => None,
+            Self::Killed { .. }
+            | Self::Paused { .. }
+            | Self::PodsDeleted { .. }
+            | Self::ApiServerDown => None,
         }
     }
 }
@@ -70,7 +82,9 @@ impl Ledger {
     /// The ledger of a bed with this state directory.
     #[must_use]
     pub fn at(state: &Path) -> Self {
-        Self { path: state.join("faults.jsonl") }
+        Self {
+            path: state.join("faults.jsonl"),
+        }
     }
 
     /// The exclusive lock for faults, which one test run at a time holds until it drops the file; `None`: another run has it.
@@ -79,7 +93,8 @@ impl Ledger {
     /// The lock's file cannot be made.
     pub fn claim(&self) -> Result<Option<File>> {
         let path = self.path.with_file_name("testing.lock");
-        let lock = File::create(&path).with_context(|| format!("{} cannot be made", path.display()))?;
+        let lock =
+            File::create(&path).with_context(|| format!("{} cannot be made", path.display()))?;
         Ok(lock.try_lock().is_ok().then_some(lock))
     }
 
@@ -88,7 +103,11 @@ impl Ledger {
     /// # Errors
     /// The file cannot be written: the fault must not be done then.
     pub fn begin(&self, fault: &Fault) -> Result<u64> {
-        self.append(|id| Line { id, fault: Some(fault.clone()), undone: false })
+        self.append(|id| Line {
+            id,
+            fault: Some(fault.clone()),
+            undone: false,
+        })
     }
 
     /// Records that the fault is undone.
@@ -96,7 +115,12 @@ impl Ledger {
     /// # Errors
     /// The file cannot be written.
     pub fn end(&self, undone: u64) -> Result<()> {
-        self.append(|_| Line { id: undone, fault: None, undone: true }).map(drop)
+        self.append(|_| Line {
+            id: undone,
+            fault: None,
+            undone: true,
+        })
+        .map(drop)
     }
 
     /// Faults that were not undone, the newest first: the order in which to undo them.
@@ -106,10 +130,15 @@ impl Ledger {
     pub fn open_entries(&self) -> Result<Vec<(u64, Fault)>> {
         let text = match std::fs::read_to_string(&self.path) {
             Err(why) if why.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
-            read => read.with_context(|| format!("the ledger {} cannot be read", self.path.display()))?,
+            read => {
+                read.with_context(|| format!("the ledger {} cannot be read", self.path.display()))?
+            }
         };
         let mut open = BTreeMap::new();
-        for line in text.lines().filter_map(|line| serde_json::from_str::<Line>(line).ok()) {
+        for line in text
+            .lines()
+            .filter_map(|line| serde_json::from_str::<Line>(line).ok())
+        {
             match line.fault {
                 Some(fault) => open.insert(line.id, fault),
                 None => open.remove(&line.id),
@@ -124,7 +153,9 @@ impl Ledger {
     /// The file is there and cannot be removed.
     pub fn forget(&self) -> Result<()> {
         match std::fs::remove_file(&self.path) {
-            Err(why) if why.kind() != std::io::ErrorKind::NotFound => Err(why).context("the ledger cannot be removed"),
+            Err(why) if why.kind() != std::io::ErrorKind::NotFound => {
+                Err(why).context("the ledger cannot be removed")
+            }
             _ => Ok(()),
         }
     }
@@ -137,7 +168,11 @@ impl Ledger {
             file.rewind()?;
             file.read_to_string(&mut text)?;
             let id = text.lines().count() as u64;
-            let start = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+            let start = if text.is_empty() || text.ends_with('\n') {
+                ""
+            } else {
+                "\n"
+            };
             let line = serde_json::to_string(&line(id))?;
             file.write_all(format!("{start}{line}\n").as_bytes())?;
             file.sync_all()?;
@@ -147,7 +182,11 @@ impl Ledger {
     }
 
     fn locked(&self) -> Result<File> {
-        let file = OpenOptions::new().create(true).append(true).read(true).open(&self.path)?;
+        let file = OpenOptions::new()
+            .create(true)
+            .append(true)
+            .read(true)
+            .open(&self.path)?;
         file.lock()?;
         Ok(file)
     }
@@ -171,7 +210,10 @@ mod tests {
         let third = ledger.begin(&Fault::ApiServerDown).unwrap();
         ledger.end(second).unwrap();
         // Another process reads the same.
-        assert_eq!(Ledger::at(dir.path()).open_entries().unwrap(), [(third, Fault::ApiServerDown), (first, node("n1"))]);
+        assert_eq!(
+            Ledger::at(dir.path()).open_entries().unwrap(),
+            [(third, Fault::ApiServerDown), (first, node("n1"))]
+        );
         ledger.forget().unwrap();
         assert!(ledger.open_entries().unwrap().is_empty());
     }
@@ -192,10 +234,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let ledger = Ledger::at(dir.path());
         ledger.begin(&node("n1")).unwrap();
-        let mut file = OpenOptions::new().append(true).open(dir.path().join("faults.jsonl")).unwrap();
+        let mut file = OpenOptions::new()
+            .append(true)
+            .open(dir.path().join("faults.jsonl"))
+            .unwrap();
         file.write_all(b"{\"id\":1,\"fau").unwrap();
         let next = ledger.begin(&node("n2")).unwrap();
-        assert_eq!(ledger.open_entries().unwrap(), [(next, node("n2")), (0, node("n1"))]);
+        assert_eq!(
+            ledger.open_entries().unwrap(),
+            [(next, node("n2")), (0, node("n1"))]
+        );
     }
 
     #[test]

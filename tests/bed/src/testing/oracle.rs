@@ -36,15 +36,25 @@ pub fn check(cluster: &Cluster, acknowledged: &Acknowledged) -> Result<()> {
             server.query_drop("SET SESSION wsrep_sync_wait=1")?;
         }
         for (writer, promised) in acknowledged.0.iter().enumerate() {
-            let present: BTreeSet<u64> = server.query(format!("SELECT id FROM {DATABASE}.w{writer}"))?.into_iter().collect();
+            let present: BTreeSet<u64> = server
+                .query(format!("SELECT id FROM {DATABASE}.w{writer}"))?
+                .into_iter()
+                .collect();
             if let Some(lost) = missing(promised, &present) {
-                losses.push(format!("{} lost acknowledged rows of writer {writer}: {lost}", pod.name));
+                losses.push(format!(
+                    "{} lost acknowledged rows of writer {writer}: {lost}",
+                    pod.name
+                ));
             }
         }
         let tables: Vec<String> = server.query(format!("SHOW TABLES FROM {DATABASE}"))?;
         let mut sums = Vec::new();
         for table in tables {
-            sums.extend(server.query::<Checksum, _>(format!("CHECKSUM TABLE {DATABASE}.`{table}` EXTENDED"))?);
+            sums.extend(
+                server.query::<Checksum, _>(format!(
+                    "CHECKSUM TABLE {DATABASE}.`{table}` EXTENDED"
+                ))?,
+            );
         }
         held.push((pod.name, sums));
     }
@@ -70,7 +80,8 @@ fn wait_caught_up(cluster: &Cluster) -> Result<()> {
     }
     let mut logged = None;
     for (server, _) in &mut servers {
-        let primary: Option<String> = server.query_first("SELECT @@gtid_binlog_pos FROM DUAL WHERE NOT @@read_only")?;
+        let primary: Option<String> =
+            server.query_first("SELECT @@gtid_binlog_pos FROM DUAL WHERE NOT @@read_only")?;
         logged = logged.or(primary);
     }
     let logged = logged.context("no server is writable")?;
@@ -78,8 +89,16 @@ fn wait_caught_up(cluster: &Cluster) -> Result<()> {
         // A disconnected replica reconnects first, and then has to catch up on a busy machine.
         let deadline = Instant::now() + CATCH_UP;
         // Zero if it is applied; the primary itself does not wait.
-        while server.exec_first::<i64, _, _>("SELECT IF(@@read_only, MASTER_GTID_WAIT(?, 5), 0)", (&logged,))? != Some(0) {
-            ensure!(Instant::now() < deadline, "{name} has not applied {logged} within {} s", CATCH_UP.as_secs());
+        while server.exec_first::<i64, _, _>(
+            "SELECT IF(@@read_only, MASTER_GTID_WAIT(?, 5), 0)",
+            (&logged,),
+        )? != Some(0)
+        {
+            ensure!(
+                Instant::now() < deadline,
+                "{name} has not applied {logged} within {} s",
+                CATCH_UP.as_secs()
+            );
         }
     }
     Ok(())
@@ -89,7 +108,11 @@ fn wait_caught_up(cluster: &Cluster) -> Result<()> {
 fn missing(promised: &BTreeSet<u64>, present: &BTreeSet<u64>) -> Option<String> {
     let lost: Vec<_> = promised.difference(present).collect();
     let (first, last) = (lost.first()?, lost.last()?);
-    Some(format!("{} of {}, ids {first} to {last}", lost.len(), promised.len()))
+    Some(format!(
+        "{} of {}, ids {first} to {last}",
+        lost.len(),
+        promised.len()
+    ))
 }
 
 #[cfg(test)]
@@ -100,6 +123,9 @@ mod tests {
     fn unacknowledged_rows_are_accepted_and_lost_ones_are_named() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<_>>();
         assert_eq!(missing(&set(&[1, 2]), &set(&[1, 2, 3])), None);
-        assert_eq!(missing(&set(&[1, 2, 5, 9]), &set(&[1, 9])).unwrap(), "2 of 4, ids 2 to 5");
+        assert_eq!(
+            missing(&set(&[1, 2, 5, 9]), &set(&[1, 9])).unwrap(),
+            "2 of 4, ids 2 to 5"
+        );
     }
 }

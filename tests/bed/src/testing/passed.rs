@@ -14,8 +14,7 @@ use crate::cache::digest;
 
 /// Relative to the top of the repository.
 const RECORD: &str = "tests/bed/passed.tsv";
-const HEADING: &str =
-    "# Written by `cargo bed test --all`: a digest of the sources, and a trial that passed with them. The latest is last.";
+const HEADING: &str = "# Written by `cargo bed test --all`: a digest of the sources, and a trial that passed with them. The latest is last.";
 
 /// The latest result of a trial. What sorts first runs first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,10 +47,14 @@ impl Passed {
         find(top, Path::new("src"), &mut files).context("the sources cannot be listed")?;
         let mut sources = Vec::new();
         for file in files {
-            let content = fs::read(top.join(&file)).with_context(|| format!("{} cannot be read", file.display()))?;
+            let content = fs::read(top.join(&file))
+                .with_context(|| format!("{} cannot be read", file.display()))?;
             sources.extend([file.into_os_string().into_encoded_bytes(), content]);
         }
-        Ok(Self { path: top.join(RECORD), sources: digest(sources) })
+        Ok(Self {
+            path: top.join(RECORD),
+            sources: digest(sources),
+        })
     }
 
     /// The trials that are not [`Standing::Open`].
@@ -60,9 +63,21 @@ impl Passed {
     /// The record cannot be read or written.
     pub fn standings(&self) -> Result<BTreeMap<String, Standing>> {
         let standing = |(place, (sources, trial)): (usize, Line)| {
-            (trial, if sources == self.sources { Standing::Present } else { Standing::Earlier(place) })
+            (
+                trial,
+                if sources == self.sources {
+                    Standing::Present
+                } else {
+                    Standing::Earlier(place)
+                },
+            )
         };
-        Ok(self.change(|_| {})?.into_iter().enumerate().map(standing).collect())
+        Ok(self
+            .change(|_| {})?
+            .into_iter()
+            .enumerate()
+            .map(standing)
+            .collect())
     }
 
     /// Records the latest result of a trial.
@@ -85,15 +100,26 @@ impl Passed {
 
     /// Under a lock: runs on several beds share the record.
     fn change(&self, change: impl FnOnce(&mut Vec<Line>)) -> Result<Vec<Line>> {
-        let file = File::options().read(true).write(true).create(true).truncate(false).open(&self.path);
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(&self.path);
         let mut file = file.with_context(|| format!("{} cannot be opened", self.path.display()))?;
         file.lock()?;
         let mut before = String::new();
         file.read_to_string(&mut before)?;
         let fields = before.lines().filter_map(|line| line.split_once('\t'));
-        let mut lines = fields.map(|(sources, trial)| (sources.to_owned(), trial.to_owned())).collect();
+        let mut lines = fields
+            .map(|(sources, trial)| (sources.to_owned(), trial.to_owned()))
+            .collect();
         change(&mut lines);
-        let after = lines.iter().fold(format!("{HEADING}\n"), |text, (sources, trial)| text + sources + "\t" + trial + "\n");
+        let after = lines
+            .iter()
+            .fold(format!("{HEADING}\n"), |text, (sources, trial)| {
+                text + sources + "\t" + trial + "\n"
+            });
         file.rewind()?;
         file.write_all(after.as_bytes())?;
         file.set_len(after.len() as u64)?;
@@ -121,7 +147,12 @@ mod tests {
 
     fn repository() -> tempfile::TempDir {
         let top = tempfile::tempdir().unwrap();
-        for file in ["Cargo.lock", "src/main.rs", "src/observe/probe.sh", "tests/bed/trial.rs"] {
+        for file in [
+            "Cargo.lock",
+            "src/main.rs",
+            "src/observe/probe.sh",
+            "tests/bed/trial.rs",
+        ] {
             let path = top.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, file).unwrap();
@@ -130,18 +161,35 @@ mod tests {
     }
 
     fn standings(top: &Path) -> Vec<(String, Standing)> {
-        Passed::open(top).unwrap().standings().unwrap().into_iter().collect()
+        Passed::open(top)
+            .unwrap()
+            .standings()
+            .unwrap()
+            .into_iter()
+            .collect()
     }
 
     #[test]
     fn the_latest_result_of_a_trial_counts_also_in_another_clone() {
         let (first, second) = (repository(), repository());
         let passed = Passed::open(first.path()).unwrap();
-        for (trial, result) in [("c", true), ("a long name", true), ("b", false), ("b", true), ("a long name", false)] {
+        for (trial, result) in [
+            ("c", true),
+            ("a long name", true),
+            ("b", false),
+            ("b", true),
+            ("a long name", false),
+        ] {
             passed.set(trial, result).unwrap();
         }
         fs::copy(first.path().join(RECORD), second.path().join(RECORD)).unwrap();
-        assert_eq!(standings(second.path()), [("b".into(), Standing::Present), ("c".into(), Standing::Present)]);
+        assert_eq!(
+            standings(second.path()),
+            [
+                ("b".into(), Standing::Present),
+                ("c".into(), Standing::Present)
+            ]
+        );
         passed.clear().unwrap();
         assert!(standings(first.path()).is_empty());
     }
@@ -170,7 +218,9 @@ mod tests {
             fs::write(top.path().join("src/main.rs"), change.to_string()).unwrap();
             let passed = Passed::open(top.path()).unwrap();
             let standings = passed.standings().unwrap();
-            let next = ["c", "a", "b"].into_iter().min_by_key(|trial| standings.get(*trial).copied().unwrap_or_default());
+            let next = ["c", "a", "b"]
+                .into_iter()
+                .min_by_key(|trial| standings.get(*trial).copied().unwrap_or_default());
             passed.set(next.unwrap(), true).unwrap();
             order.extend(next);
         }

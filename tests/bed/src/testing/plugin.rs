@@ -42,11 +42,21 @@ impl Plugin {
         let built = || -> Option<PathBuf> {
             let own = std::env::current_exe().ok()?;
             // target/debug/deps/e2e-… and target/debug/bed both end in target/debug.
-            own.ancestors().skip(1).take(2).map(|folder| folder.join("kubectl-mariadb")).find(|file| file.exists())
+            own.ancestors()
+                .skip(1)
+                .take(2)
+                .map(|folder| folder.join("kubectl-mariadb"))
+                .find(|file| file.exists())
         };
         let binary = std::env::var_os(BINARY).map(PathBuf::from).or_else(built);
-        let binary = binary.with_context(|| format!("there is no kubectl-mariadb to test; build it or name it in {BINARY}"))?;
-        ensure!(binary.exists(), "{BINARY} names {}, which is not there", binary.display());
+        let binary = binary.with_context(|| {
+            format!("there is no kubectl-mariadb to test; build it or name it in {BINARY}")
+        })?;
+        ensure!(
+            binary.exists(),
+            "{BINARY} names {}, which is not there",
+            binary.display()
+        );
         Ok(Self {
             binary: std::path::absolute(binary)?,
             kubeconfig: bed.kubeconfig(),
@@ -63,22 +73,38 @@ impl Plugin {
     /// The same binary for another user.
     #[must_use]
     pub fn with_kubeconfig(&self, kubeconfig: &Path) -> Self {
-        Self { kubeconfig: kubeconfig.to_owned(), ..self.clone() }
+        Self {
+            kubeconfig: kubeconfig.to_owned(),
+            ..self.clone()
+        }
     }
 
     /// The same in another working directory.
     #[must_use]
     pub fn in_folder(&self, folder: &Path) -> Self {
-        Self { folder: folder.to_owned(), ..self.clone() }
+        Self {
+            folder: folder.to_owned(),
+            ..self.clone()
+        }
     }
 
     /// `kubectl mariadb ARGS` in the bed's network, with nothing of our own environment.
     #[must_use]
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("nsenter");
-        command.arg(format!("--net={}", self.network.display())).arg("--").arg(&self.binary).args(args);
-        command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", "/nonexistent").env("COLUMNS", "80");
-        command.env("KUBECONFIG", &self.kubeconfig).current_dir(&self.folder);
+        command
+            .arg(format!("--net={}", self.network.display()))
+            .arg("--")
+            .arg(&self.binary)
+            .args(args);
+        command
+            .env_clear()
+            .env("PATH", "/usr/bin:/bin")
+            .env("HOME", "/nonexistent")
+            .env("COLUMNS", "80");
+        command
+            .env("KUBECONFIG", &self.kubeconfig)
+            .current_dir(&self.folder);
         command
     }
 
@@ -113,7 +139,11 @@ impl Plugin {
                 structured.code, structured.stdout, structured.stderr
             )
         })?;
-        Ok(Seen { document, structured, table })
+        Ok(Seen {
+            document,
+            structured,
+            table,
+        })
     }
 }
 
@@ -121,7 +151,9 @@ impl Seen {
     /// Codes of all findings.
     #[must_use]
     pub fn codes(&self) -> BTreeSet<&str> {
-        self.findings().filter_map(|finding| finding["code"].as_str()).collect()
+        self.findings()
+            .filter_map(|finding| finding["code"].as_str())
+            .collect()
     }
 
     pub fn findings(&self) -> impl Iterator<Item = &Value> {
@@ -133,7 +165,11 @@ impl Seen {
     pub fn told(&self) -> String {
         format!(
             "exit {:?} and {:?}\n{}{}\n{}",
-            self.table.code, self.structured.code, self.table.stdout, self.table.stderr, self.structured.stdout
+            self.table.code,
+            self.structured.code,
+            self.table.stdout,
+            self.table.stderr,
+            self.structured.stdout
         )
     }
 }

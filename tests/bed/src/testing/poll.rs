@@ -16,23 +16,44 @@ use crate::layout::{API_ADDRESS, API_PORT};
 pub(super) struct Poller(Agent);
 
 impl Poller {
-    #[allow(deprecated, reason = "the plugin is built with ring, and another provider would be a second build")]
+    #[allow(
+        deprecated,
+        reason = "the plugin is built with ring, and another provider would be a second build"
+    )]
     pub fn new(bed: &Bed, limit: Duration) -> Result<Self> {
-        let read = |file: &str| std::fs::read(bed.layout().pki().join(file)).with_context(|| format!("{file} cannot be read"));
-        let (certificate, key) = (Certificate::from_pem(&read("admin.crt")?)?, PrivateKey::from_pem(&read("admin.key")?)?);
+        let read = |file: &str| {
+            std::fs::read(bed.layout().pki().join(file))
+                .with_context(|| format!("{file} cannot be read"))
+        };
+        let (certificate, key) = (
+            Certificate::from_pem(&read("admin.crt")?)?,
+            PrivateKey::from_pem(&read("admin.key")?)?,
+        );
         let tls = TlsConfig::builder()
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .root_certs(RootCerts::new_with_certs(&[Certificate::from_pem(&read("ca.crt")?)?]))
+            .root_certs(RootCerts::new_with_certs(&[Certificate::from_pem(&read(
+                "ca.crt",
+            )?)?]))
             .client_cert(Some(ClientCert::new_with_certs(&[certificate], key)));
-        let config = Agent::config_builder().tls_config(tls.build()).proxy(None).http_status_as_error(false);
+        let config = Agent::config_builder()
+            .tls_config(tls.build())
+            .proxy(None)
+            .http_status_as_error(false);
         Ok(Self(config.timeout_global(Some(limit)).build().into()))
     }
 
     /// The JSON of an object, or of a list.
     pub fn get(&self, path: &str) -> Result<String> {
         let url = format!("https://{API_ADDRESS}:{API_PORT}{path}");
-        let mut response = self.0.get(&url).call().with_context(|| format!("GET {path}"))?;
-        let body = response.body_mut().read_to_string().with_context(|| format!("GET {path}"))?;
+        let mut response = self
+            .0
+            .get(&url)
+            .call()
+            .with_context(|| format!("GET {path}"))?;
+        let body = response
+            .body_mut()
+            .read_to_string()
+            .with_context(|| format!("GET {path}"))?;
         ensure!(response.status().is_success(), "GET {path}: {body}");
         Ok(body)
     }

@@ -52,10 +52,19 @@ pub fn run(mut command: Command, stdin: &str, limit: Duration) -> Result<Ended> 
     }
     // Grandchildren may hold the pipes open after a kill: only a child that ended by itself is read to the end.
     let Some(code) = ended else {
-        bail!("`{name}` was not done within {limit:?}; its output: {}{}", stdout.so_far(), stderr.so_far());
+        bail!(
+            "`{name}` was not done within {limit:?}; its output: {}{}",
+            stdout.so_far(),
+            stderr.so_far()
+        );
     };
     writer.join().ok();
-    Ok(Ended { code, stdout: stdout.all(), stderr: stderr.all(), took })
+    Ok(Ended {
+        code,
+        stdout: stdout.all(),
+        stderr: stderr.all(),
+        took,
+    })
 }
 
 /// Like [`run`], but an exit code other than 0 is an error that holds the output of the child; returns its stdout.
@@ -66,7 +75,12 @@ pub fn output(command: Command, stdin: &str, limit: Duration) -> Result<String> 
     let name = words(&command);
     let ended = run(command, stdin, limit)?;
     if !ended.is_success() {
-        bail!("`{name}` ended with {:?}: {}{}", ended.code, ended.stderr.trim(), ended.stdout.trim());
+        bail!(
+            "`{name}` ended with {:?}: {}{}",
+            ended.code,
+            ended.stderr.trim(),
+            ended.stdout.trim()
+        );
     }
     Ok(ended.stdout)
 }
@@ -75,10 +89,16 @@ pub fn output(command: Command, stdin: &str, limit: Duration) -> Result<String> 
 ///
 /// # Errors
 /// It does not hold within `limit`. A failed check counts as "not yet".
-pub fn wait_until(what: &str, limit: Duration, mut is_so: impl FnMut() -> Result<()>) -> Result<Duration> {
+pub fn wait_until(
+    what: &str,
+    limit: Duration,
+    mut is_so: impl FnMut() -> Result<()>,
+) -> Result<Duration> {
     let started = Instant::now();
     loop {
-        let Err(why) = is_so() else { return Ok(started.elapsed()) };
+        let Err(why) = is_so() else {
+            return Ok(started.elapsed());
+        };
         if started.elapsed() >= limit {
             return Err(why.context(format!("{what}: not so after {limit:?}")));
         }
@@ -109,13 +129,19 @@ struct Collected {
 
 impl Collected {
     fn so_far(&self) -> String {
-        self.bytes.lock().map_or_else(|_| String::new(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
+        self.bytes.lock().map_or_else(
+            |_| String::new(),
+            |bytes| String::from_utf8_lossy(&bytes).into_owned(),
+        )
     }
 
     fn all(self) -> String {
         let Self { bytes, reader } = self;
         reader.join().ok();
-        bytes.lock().map_or_else(|_| String::new(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
+        bytes.lock().map_or_else(
+            |_| String::new(),
+            |bytes| String::from_utf8_lossy(&bytes).into_owned(),
+        )
     }
 }
 
@@ -150,8 +176,16 @@ mod tests {
 
     #[test]
     fn a_child_reads_its_input_and_its_output_is_returned() {
-        let ended = run(shell("cat; echo no >&2; exit 3"), "yes", Duration::from_secs(5)).unwrap();
-        assert_eq!((ended.code, ended.stdout.as_str(), ended.stderr.as_str()), (Some(3), "yes", "no\n"));
+        let ended = run(
+            shell("cat; echo no >&2; exit 3"),
+            "yes",
+            Duration::from_secs(5),
+        )
+        .unwrap();
+        assert_eq!(
+            (ended.code, ended.stdout.as_str(), ended.stderr.as_str()),
+            (Some(3), "yes", "no\n")
+        );
     }
 
     #[test]
@@ -159,12 +193,18 @@ mod tests {
         let started = Instant::now();
         let why = run(shell("sleep 20"), "", Duration::from_millis(100)).unwrap_err();
         assert!(started.elapsed() < Duration::from_secs(2));
-        assert!(why.to_string().contains("was not done within 100ms"), "{why}");
+        assert!(
+            why.to_string().contains("was not done within 100ms"),
+            "{why}"
+        );
     }
 
     #[test]
     fn waiting_names_the_last_reason() {
         let why = wait_until("the sky falls", Duration::ZERO, || bail!("it is up")).unwrap_err();
-        assert_eq!(format!("{why:#}"), "the sky falls: not so after 0ns: it is up");
+        assert_eq!(
+            format!("{why:#}"),
+            "the sky falls: not so after 0ns: it is up"
+        );
     }
 }

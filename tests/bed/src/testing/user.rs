@@ -21,22 +21,51 @@ pub struct Permission<'a> {
 pub const READER: [Permission<'static>; 4] = [
     Permission {
         group: "",
-        resources: &["pods", "pods/log", "services", "persistentvolumeclaims", "events", "configmaps", "endpoints"],
+        resources: &[
+            "pods",
+            "pods/log",
+            "services",
+            "persistentvolumeclaims",
+            "events",
+            "configmaps",
+            "endpoints",
+        ],
         verbs: &["get", "list", "watch"],
     },
-    Permission { group: "apps", resources: &["statefulsets", "controllerrevisions"], verbs: &["get", "list", "watch"] },
-    Permission { group: "policy", resources: &["poddisruptionbudgets"], verbs: &["get", "list", "watch"] },
-    Permission { group: "discovery.k8s.io", resources: &["endpointslices"], verbs: &["get", "list", "watch"] },
+    Permission {
+        group: "apps",
+        resources: &["statefulsets", "controllerrevisions"],
+        verbs: &["get", "list", "watch"],
+    },
+    Permission {
+        group: "policy",
+        resources: &["poddisruptionbudgets"],
+        verbs: &["get", "list", "watch"],
+    },
+    Permission {
+        group: "discovery.k8s.io",
+        resources: &["endpointslices"],
+        verbs: &["get", "list", "watch"],
+    },
 ];
 
 /// The permission to run a command in a pod.
-pub const EXEC: Permission<'static> = Permission { group: "", resources: &["pods/exec"], verbs: &["create", "get"] };
+pub const EXEC: Permission<'static> = Permission {
+    group: "",
+    resources: &["pods/exec"],
+    verbs: &["create", "get"],
+};
 
 /// Creates a user `name` with these permissions in the cluster's namespace, and a kubeconfig for it in `folder`.
 ///
 /// # Errors
 /// The API server refuses, or the file cannot be written.
-pub fn with_permissions(cluster: &Cluster, name: &str, permissions: &[Permission<'_>], folder: &Path) -> Result<PathBuf> {
+pub fn with_permissions(
+    cluster: &Cluster,
+    name: &str,
+    permissions: &[Permission<'_>],
+    folder: &Path,
+) -> Result<PathBuf> {
     let rules: Vec<Value> = permissions
         .iter()
         .map(|permission| json!({"apiGroups": [permission.group], "resources": permission.resources, "verbs": permission.verbs}))
@@ -52,11 +81,14 @@ pub fn with_permissions(cluster: &Cluster, name: &str, permissions: &[Permission
         }),
     ])?;
     let token = cluster.kubectl(&["create", "token", name, "--duration=1h"])?;
-    let admin = cluster.bed.kubectl(&["config", "view", "--raw", "--minify", "-o", "json"]);
+    let admin = cluster
+        .bed
+        .kubectl(&["config", "view", "--raw", "--minify", "-o", "json"]);
     let mut config: Value = serde_json::from_str(&output(admin, "", Duration::from_secs(10))?)?;
     config["users"] = json!([{"name": name, "user": {"token": token.trim()}}]);
     config["contexts"][0]["context"]["user"] = json!(name);
     let path = folder.join(format!("{name}.kubeconfig"));
-    std::fs::write(&path, config.to_string()).with_context(|| format!("{} cannot be written", path.display()))?;
+    std::fs::write(&path, config.to_string())
+        .with_context(|| format!("{} cannot be written", path.display()))?;
     Ok(path)
 }

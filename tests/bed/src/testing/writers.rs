@@ -105,9 +105,16 @@ impl Reach {
             Target::Writable => Self::Known(cluster.pods()?),
             Target::Service(name) => {
                 let spec = &cluster.get(&format!("service/{name}"))?["spec"];
-                let port = spec["ports"][0]["port"].as_u64().and_then(|port| u16::try_from(port).ok());
-                let address = spec["clusterIP"].as_str().with_context(|| format!("the Service {name} has no address"))?;
-                Self::Service(address.to_owned(), port.with_context(|| format!("the Service {name} has no port"))?)
+                let port = spec["ports"][0]["port"]
+                    .as_u64()
+                    .and_then(|port| u16::try_from(port).ok());
+                let address = spec["clusterIP"]
+                    .as_str()
+                    .with_context(|| format!("the Service {name} has no address"))?;
+                Self::Service(
+                    address.to_owned(),
+                    port.with_context(|| format!("the Service {name} has no port"))?,
+                )
             }
         })
     }
@@ -135,7 +142,10 @@ fn prepare(cluster: &Cluster, target: &Target, count: usize) -> Result<()> {
 
 /// After a switchover the primary may be another pod than the first.
 fn takes_writes(cluster: &Cluster, pod: &Pod) -> bool {
-    let asked = cluster.connect_writer(pod).ok().and_then(|mut server| server.query_first::<u8, _>("SELECT @@read_only+0").ok());
+    let asked = cluster
+        .connect_writer(pod)
+        .ok()
+        .and_then(|mut server| server.query_first::<u8, _>("SELECT @@read_only+0").ok());
     asked.flatten() == Some(0)
 }
 
@@ -143,7 +153,10 @@ fn takes_writes(cluster: &Cluster, pod: &Pod) -> bool {
 fn behind(cluster: &Cluster, service: &str) -> Result<String> {
     let slices = cluster.get(&format!("endpoints/{service}"))?;
     let pod = &slices["subsets"][0]["addresses"][0]["targetRef"]["name"];
-    Ok(pod.as_str().with_context(|| format!("the Service {service} selects no pod"))?.to_owned())
+    Ok(pod
+        .as_str()
+        .with_context(|| format!("the Service {service} selects no pod"))?
+        .to_owned())
 }
 
 #[derive(Default)]
@@ -168,8 +181,23 @@ impl Writers {
     ///
     /// # Errors
     /// As [`Self::start`].
-    pub fn resting(cluster: &Cluster, target: &Target, count: usize, rest: Duration, log: &Path) -> Result<Self> {
-        Self::paced(cluster, target, count, Rest { first: rest, later: REST.max(rest) }, log)
+    pub fn resting(
+        cluster: &Cluster,
+        target: &Target,
+        count: usize,
+        rest: Duration,
+        log: &Path,
+    ) -> Result<Self> {
+        Self::paced(
+            cluster,
+            target,
+            count,
+            Rest {
+                first: rest,
+                later: REST.max(rest),
+            },
+            log,
+        )
     }
 
     /// The same with this rest to the end: for trials that measure how long clients wait, or that need writes in flight at a moment
@@ -177,17 +205,44 @@ impl Writers {
     ///
     /// # Errors
     /// As [`Self::start`].
-    pub fn steady(cluster: &Cluster, target: &Target, count: usize, rest: Duration, log: &Path) -> Result<Self> {
-        Self::paced(cluster, target, count, Rest { first: rest, later: rest }, log)
+    pub fn steady(
+        cluster: &Cluster,
+        target: &Target,
+        count: usize,
+        rest: Duration,
+        log: &Path,
+    ) -> Result<Self> {
+        Self::paced(
+            cluster,
+            target,
+            count,
+            Rest {
+                first: rest,
+                later: rest,
+            },
+            log,
+        )
     }
 
-    fn paced(cluster: &Cluster, target: &Target, count: usize, rest: Rest, log: &Path) -> Result<Self> {
-        let log = File::create(log).with_context(|| format!("{} cannot be written", log.display()))?;
+    fn paced(
+        cluster: &Cluster,
+        target: &Target,
+        count: usize,
+        rest: Rest,
+        log: &Path,
+    ) -> Result<Self> {
+        let log =
+            File::create(log).with_context(|| format!("{} cannot be written", log.display()))?;
         // mariadb-operator grants the account its permissions some seconds after it reports the cluster as ready.
-        wait_until("the writers may write", PREPARED, || prepare(cluster, target, count))?;
+        wait_until("the writers may write", PREPARED, || {
+            prepare(cluster, target, count)
+        })?;
         let reach = Reach::of(cluster, target)?;
         let stop = Arc::new(AtomicBool::new(false));
-        let pace = Arc::new(Mutex::new(Pace { last: Instant::now(), longest: Duration::ZERO }));
+        let pace = Arc::new(Mutex::new(Pace {
+            last: Instant::now(),
+            longest: Duration::ZERO,
+        }));
         let log = Arc::new(Mutex::new(log));
         let threads = (0..count)
             .map(|number| {
@@ -204,7 +259,11 @@ impl Writers {
                 thread::spawn(move || writer.write())
             })
             .collect();
-        Ok(Self { stop, threads, pace })
+        Ok(Self {
+            stop,
+            threads,
+            pace,
+        })
     }
 
     /// The longest time without an acknowledgement since the last call.
@@ -213,7 +272,13 @@ impl Writers {
     /// A writer has died.
     #[must_use]
     pub fn longest_gap(&self) -> Duration {
-        std::mem::take(&mut self.pace.lock().expect("no writer dies holding the pace").longest)
+        std::mem::take(
+            &mut self
+                .pace
+                .lock()
+                .expect("no writer dies holding the pace")
+                .longest,
+        )
     }
 
     /// Stops the writers and returns what they saw.
@@ -224,7 +289,9 @@ impl Writers {
         self.stop.store(true, Ordering::Relaxed);
         let mut written = Written::default();
         for thread in std::mem::take(&mut self.threads) {
-            let own = thread.join().map_err(|_| anyhow::anyhow!("a writer could not write its log"))?;
+            let own = thread
+                .join()
+                .map_err(|_| anyhow::anyhow!("a writer could not write its log"))?;
             written.acknowledged.0.push(own.ids);
             for (code, count) in own.errors {
                 written.errors += count;
@@ -232,7 +299,10 @@ impl Writers {
             }
             written.last_error = own.last_error.or(written.last_error);
         }
-        let pace = self.pace.lock().map_err(|_| anyhow::anyhow!("a writer died"))?;
+        let pace = self
+            .pace
+            .lock()
+            .map_err(|_| anyhow::anyhow!("a writer died"))?;
         written.longest_gap = pace.longest;
         Ok(written)
     }
@@ -268,10 +338,17 @@ impl Writer {
         let mut attempt = self.number;
         let mut server: Option<Conn> = None;
         let mut next = 0_u64;
-        let pause = if let Reach::Asked = self.reach { AFTER_ERROR } else { SEARCHING };
+        let pause = if let Reach::Asked = self.reach {
+            AFTER_ERROR
+        } else {
+            SEARCHING
+        };
         if let Reach::Service(..) = self.reach {
             // Only nodes translate the address of a Service.
-            self.cluster.bed.enter_node(1).expect("the first node has a network");
+            self.cluster
+                .bed
+                .enter_node(1)
+                .expect("the first node has a network");
         }
         while !self.stop.load(Ordering::Relaxed) {
             next += 1;
@@ -280,11 +357,18 @@ impl Writer {
                 Ok(()) => {
                     self.acknowledged(next);
                     own.ids.insert(next);
-                    thread::sleep(if began.elapsed() < BURST { self.rest.first } else { self.rest.later });
+                    thread::sleep(if began.elapsed() < BURST {
+                        self.rest.first
+                    } else {
+                        self.rest.later
+                    });
                 }
                 Err(why) => {
-                    let code =
-                        if let Some(mysql::Error::MySqlError(error)) = why.downcast_ref() { Some(error.code) } else { None };
+                    let code = if let Some(mysql::Error::MySqlError(error)) = why.downcast_ref() {
+                        Some(error.code)
+                    } else {
+                        None
+                    };
                     *own.errors.entry(code).or_default() += 1;
                     own.last_error = Some(format!("{why:#}"));
                     server = None;
@@ -302,21 +386,29 @@ impl Writer {
             none => none.insert(self.connect(attempt)?),
         };
         let number = self.number;
-        server
-            .exec_drop(format!("INSERT INTO {DATABASE}.w{number} VALUES (?, ?)"), (id, format!("row {id} of writer {number}")))?;
+        server.exec_drop(
+            format!("INSERT INTO {DATABASE}.w{number} VALUES (?, ?)"),
+            (id, format!("row {id} of writer {number}")),
+        )?;
         Ok(())
     }
 
     fn connect(&self, attempt: usize) -> Result<Conn> {
         match &self.reach {
             Reach::Service(address, port) => self.cluster.connect_writer_at(address, *port),
-            Reach::Known(pods) => {
-                self.cluster.connect_writer(pods.get(attempt % pods.len().max(1)).context("no pod to write to")?)
-            }
+            Reach::Known(pods) => self.cluster.connect_writer(
+                pods.get(attempt % pods.len().max(1))
+                    .context("no pod to write to")?,
+            ),
             Reach::Asked => {
                 let pods = self.cluster.pods()?;
-                let wanted = if let Target::Pod(ordinal) = self.target { ordinal as usize } else { attempt % pods.len().max(1) };
-                self.cluster.connect_writer(pods.get(wanted).context("no pod to write to")?)
+                let wanted = if let Target::Pod(ordinal) = self.target {
+                    ordinal as usize
+                } else {
+                    attempt % pods.len().max(1)
+                };
+                self.cluster
+                    .connect_writer(pods.get(wanted).context("no pod to write to")?)
             }
         }
     }
@@ -326,8 +418,12 @@ impl Writer {
     fn acknowledged(&self, id: u64) {
         let now = Instant::now();
         let mut log = self.log.lock().expect("no writer dies holding the log");
-        writeln!(log, "w{} {id}", self.number).expect("the log of acknowledged rows can be written");
-        self.pace.lock().expect("no writer dies holding the pace").acknowledged(now);
+        writeln!(log, "w{} {id}", self.number)
+            .expect("the log of acknowledged rows can be written");
+        self.pace
+            .lock()
+            .expect("no writer dies holding the pace")
+            .acknowledged(now);
     }
 }
 
@@ -338,7 +434,10 @@ mod tests {
     #[test]
     fn the_longest_gap_is_between_any_two_acknowledgements() {
         let start = Instant::now();
-        let mut pace = Pace { last: start, longest: Duration::ZERO };
+        let mut pace = Pace {
+            last: start,
+            longest: Duration::ZERO,
+        };
         for at in [10, 30, 250, 260] {
             pace.acknowledged(start + Duration::from_millis(at));
         }

@@ -18,7 +18,8 @@ const PAGE: u32 = 500;
 
 /// `status -A` asks for lists, whose number does not grow with the number of clusters; long ones come in pages.
 pub fn costs_no_more_requests_than_a_few(bed: &Bed) -> Result<()> {
-    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
+    let namespace =
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
     create(bed, &[namespace])?;
     make(bed, 0..FEW)?;
     let few = requests(bed, FEW)?;
@@ -26,8 +27,17 @@ pub fn costs_no_more_requests_than_a_few(bed: &Bed) -> Result<()> {
     let many = requests(bed, MANY)?;
     // 600 pods are two pages; of everything else there is one.
     let pages = ((MANY * MEMBERS).div_ceil(PAGE) - 1) as usize;
-    ensure!(few.more_pages == 0 && few.lists > 0, "{FEW} clusters took {few:?}");
-    ensure!(many == Requests { more_pages: pages, ..few }, "{FEW} clusters took {few:?}, {MANY} took {many:?}");
+    ensure!(
+        few.more_pages == 0 && few.lists > 0,
+        "{FEW} clusters took {few:?}"
+    );
+    ensure!(
+        many == Requests {
+            more_pages: pages,
+            ..few
+        },
+        "{FEW} clusters took {few:?}, {MANY} took {many:?}"
+    );
     output(&mut bed.kubectl(&["delete", "namespace", NAMESPACE, "--wait=false"])).map(drop)
 }
 
@@ -41,33 +51,58 @@ struct Requests {
 
 /// The requests that show `clusters`.
 fn requests(bed: &Bed, clusters: u32) -> Result<Requests> {
-    let plugin = std::env::var("KUBECTL_MARIADB").context("KUBECTL_MARIADB names no plugin; use `cargo bed test`")?;
+    let plugin = std::env::var("KUBECTL_MARIADB")
+        .context("KUBECTL_MARIADB names no plugin; use `cargo bed test`")?;
     // No other client uses this name.
     let user = format!("reader-of-{clusters}");
-    let mut status: Command = bed.run(&[plugin.as_str(), "status", "--all-namespaces", "--output=json"]);
-    status.args(["--as", &user, "--as-group=system:masters", "--kubeconfig"]).arg(bed.kubeconfig());
+    let mut status: Command = bed.run(&[
+        plugin.as_str(),
+        "status",
+        "--all-namespaces",
+        "--output=json",
+    ]);
+    status
+        .args(["--as", &user, "--as-group=system:masters", "--kubeconfig"])
+        .arg(bed.kubeconfig());
     let ended = status.output()?;
     let said = String::from_utf8_lossy(&ended.stderr);
-    let document: Value =
-        serde_json::from_slice(&ended.stdout).with_context(|| format!("status ended with {}: {said}", ended.status))?;
+    let document: Value = serde_json::from_slice(&ended.stdout)
+        .with_context(|| format!("status ended with {}: {said}", ended.status))?;
     // Other tests create sets at the same time, in other namespaces.
     let ours = |item: &&Value| item["namespace"] == NAMESPACE;
-    let shown = document["items"].as_array().map_or(0, |items| items.iter().filter(ours).count());
-    ensure!(shown == clusters as usize, "{shown} of {clusters} clusters are shown: {said}");
+    let shown = document["items"]
+        .as_array()
+        .map_or(0, |items| items.iter().filter(ours).count());
+    ensure!(
+        shown == clusters as usize,
+        "{shown} of {clusters} clusters are shown: {said}"
+    );
     let log = fs::read_to_string(bed.layout().log().join("audit.log"))?;
     let asked_by = format!("\"impersonatedUser\":{{\"username\":\"{user}\"");
-    let (more, first): (Vec<&str>, Vec<&str>) =
-        log.lines().filter(|line| line.contains(&asked_by)).partition(|line| line.contains("continue="));
-    Ok(Requests { lists: first.len(), more_pages: more.len() })
+    let (more, first): (Vec<&str>, Vec<&str>) = log
+        .lines()
+        .filter(|line| line.contains(&asked_by))
+        .partition(|line| line.contains("continue="));
+    Ok(Requests {
+        lists: first.len(),
+        more_pages: more.len(),
+    })
 }
 
 /// Creates StatefulSets and their pods, because no controller runs.
 fn make(bed: &Bed, numbers: Range<u32>) -> Result<()> {
-    let sets: Vec<Value> = numbers.map(|number| set(NAMESPACE, &format!("db{number}"))).collect();
+    let sets: Vec<Value> = numbers
+        .map(|number| set(NAMESPACE, &format!("db{number}")))
+        .collect();
     let made = create(bed, &sets)?;
     // kubectl prints one document after the other.
-    let owners = serde_json::Deserializer::from_str(&made).into_iter::<Value>().collect::<Result<Vec<_>, _>>()?;
-    let pods: Vec<Value> = owners.iter().flat_map(|owner| (0..MEMBERS).map(|ordinal| pod(owner, ordinal))).collect();
+    let owners = serde_json::Deserializer::from_str(&made)
+        .into_iter::<Value>()
+        .collect::<Result<Vec<_>, _>>()?;
+    let pods: Vec<Value> = owners
+        .iter()
+        .flat_map(|owner| (0..MEMBERS).map(|ordinal| pod(owner, ordinal)))
+        .collect();
     create(bed, &pods).map(drop)
 }
 

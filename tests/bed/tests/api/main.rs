@@ -17,7 +17,10 @@ use serde_json::json;
 type Test = fn(&Bed) -> Result<()>;
 
 fn main() -> ExitCode {
-    let bed = match std::env::var("BED").context("BED names no bed; use `cargo bed test`").and_then(|name| Bed::open(&name)) {
+    let bed = match std::env::var("BED")
+        .context("BED names no bed; use `cargo bed test`")
+        .and_then(|name| Bed::open(&name))
+    {
         Ok(bed) => bed,
         Err(why) => {
             eprintln!("{why:#}");
@@ -25,19 +28,38 @@ fn main() -> ExitCode {
         }
     };
     let all = [
-        ("pods_need_no_service_account", pods_need_no_service_account as Test),
+        (
+            "pods_need_no_service_account",
+            pods_need_no_service_account as Test,
+        ),
         ("the_audit_log_tells_requests", the_audit_log_tells_requests),
-        ("plugin_is_installed_by_krew_and_completed_by_kubectl", plugin::is_installed_by_krew_and_completed_by_kubectl),
-        ("a_fleet_costs_no_more_requests_than_a_few", fleet::costs_no_more_requests_than_a_few),
+        (
+            "plugin_is_installed_by_krew_and_completed_by_kubectl",
+            plugin::is_installed_by_krew_and_completed_by_kubectl,
+        ),
+        (
+            "a_fleet_costs_no_more_requests_than_a_few",
+            fleet::costs_no_more_requests_than_a_few,
+        ),
     ];
     let trial = |(name, test): (&str, Test)| {
         let bed = bed.clone();
-        Trial::test(name, move || test(&bed).map_err(|why| format!("{why:#}").into()))
+        Trial::test(name, move || {
+            test(&bed).map_err(|why| format!("{why:#}").into())
+        })
     };
-    let (options, filters): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|arg| arg.starts_with('-'));
-    let chosen = |(name, _): &(&str, Test)| filters.is_empty() || filters.iter().any(|filter| name.contains(filter.as_str()));
+    let (options, filters): (Vec<String>, Vec<String>) = std::env::args()
+        .skip(1)
+        .partition(|arg| arg.starts_with('-'));
+    let chosen = |(name, _): &(&str, Test)| {
+        filters.is_empty() || filters.iter().any(|filter| name.contains(filter.as_str()))
+    };
     let arguments = Arguments::from_iter(["api".to_owned()].into_iter().chain(options));
-    libtest_mimic::run(&arguments, all.into_iter().filter(chosen).map(trial).collect()).exit_code()
+    libtest_mimic::run(
+        &arguments,
+        all.into_iter().filter(chosen).map(trial).collect(),
+    )
+    .exit_code()
 }
 
 /// Pods can be created although no controller creates service accounts here.
@@ -47,20 +69,39 @@ fn pods_need_no_service_account(bed: &Bed) -> Result<()> {
         "apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "alone-", "namespace": "default"},
         "spec": {"containers": [container]},
     });
-    let name = output_of_input(&mut bed.kubectl(&["create", "--filename=-", "--output=name"]), &pod.to_string())?;
+    let name = output_of_input(
+        &mut bed.kubectl(&["create", "--filename=-", "--output=name"]),
+        &pod.to_string(),
+    )?;
     output(&mut bed.kubectl(&["delete", "--wait=false", &name])).map(drop)
 }
 
 /// Tests of the plugin search the audit log for secrets: it must hold every request, with its arguments, and no body.
 fn the_audit_log_tells_requests(bed: &Bed) -> Result<()> {
-    let secret = ["create", "secret", "generic", "hidden", "--from-literal=key=never-to-be-seen"];
+    let secret = [
+        "create",
+        "secret",
+        "generic",
+        "hidden",
+        "--from-literal=key=never-to-be-seen",
+    ];
     output(&mut bed.kubectl(&secret))?;
-    let asked = output(&mut bed.kubectl(&["get", "--raw", "/api/v1/namespaces/default/secrets/hidden?asked=to-be-seen"]))?;
+    let asked = output(&mut bed.kubectl(&[
+        "get",
+        "--raw",
+        "/api/v1/namespaces/default/secrets/hidden?asked=to-be-seen",
+    ]))?;
     output(&mut bed.kubectl(&["delete", "secret", "hidden"]))?;
     // bmV2ZXI… is the secret in base64.
-    ensure!(asked.contains("bmV2ZXItdG8tYmUtc2Vlbg"), "the secret was not kept: {asked}");
+    ensure!(
+        asked.contains("bmV2ZXItdG8tYmUtc2Vlbg"),
+        "the secret was not kept: {asked}"
+    );
     let log = fs::read_to_string(bed.layout().log().join("audit.log"))?;
     ensure!(log.contains("?asked=to-be-seen"), "a request is missing");
-    ensure!(!log.contains("never-to-be-seen") && !log.contains("bmV2ZXItdG8tYmUtc2Vlbg"), "a body was written down");
+    ensure!(
+        !log.contains("never-to-be-seen") && !log.contains("bmV2ZXItdG8tYmUtc2Vlbg"),
+        "a body was written down"
+    );
     Ok(())
 }

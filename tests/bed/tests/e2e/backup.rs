@@ -28,30 +28,80 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
         Kind::Replication => Target::Writable,
         _ => Target::Any,
     };
-    let (log, backup, before) = (stage.folder.join("acknowledged"), stage.folder.join("backup"), stage.folder.join("before"));
-    let (backup, before) = (backup.to_str().context("a path")?, before.to_str().context("a path")?);
-    let writers = Writers::resting(&stage.cluster, &target, WRITERS, Duration::from_millis(2), &log)?;
+    let (log, backup, before) = (
+        stage.folder.join("acknowledged"),
+        stage.folder.join("backup"),
+        stage.folder.join("before"),
+    );
+    let (backup, before) = (
+        backup.to_str().context("a path")?,
+        before.to_str().context("a path")?,
+    );
+    let writers = Writers::resting(
+        &stage.cluster,
+        &target,
+        WRITERS,
+        Duration::from_millis(2),
+        &log,
+    )?;
     // mariadb-operator grants the account its permissions some seconds after it reports the cluster as ready.
     let first = first_rows(&log)?;
     let create = ["backup", "create", "db", "--to", backup, PATIENT];
-    let made = if is_operated { done(stage, &create, 0)? } else { by_the_page(stage, &create)? };
+    let made = if is_operated {
+        done(stage, &create, 0)?
+    } else {
+        by_the_page(stage, &create)?
+    };
     let has_position = cluster_has_gtids(stage)?;
-    ensure!(has_position != says(&made, "GTID not known"), "{}", told(&made));
+    ensure!(
+        has_position != says(&made, "GTID not known"),
+        "{}",
+        told(&made)
+    );
     std::thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
     done(stage, &["backup", "verify", backup], 0)?;
 
     let began = Instant::now();
-    let restore = ["restore", "db", "--from", backup, "--save-to", before, "--yes", PATIENT];
-    let ended = if is_operated { done(stage, &restore, 0)? } else { by_the_page(stage, &restore)? };
+    let restore = [
+        "restore",
+        "db",
+        "--from",
+        backup,
+        "--save-to",
+        before,
+        "--yes",
+        PATIENT,
+    ];
+    let ended = if is_operated {
+        done(stage, &restore, 0)?
+    } else {
+        by_the_page(stage, &restore)?
+    };
     let took = began.elapsed();
     ensure!(says(&ended, "db has trial as of"), "{}", told(&ended));
     // The backup holds everything that was acknowledged before it began, and less than there is now.
     oracle::check(&stage.cluster, &first)?;
-    ensure!(oracle::check(&stage.cluster, &written.acknowledged).is_err(), "nothing was restored");
+    ensure!(
+        oracle::check(&stage.cluster, &written.acknowledged).is_err(),
+        "nothing was restored"
+    );
 
     let again = before.to_owned() + "-again";
-    done(stage, &["restore", "db", "--from", before, "--save-to", &again, "--yes", PATIENT], 0)?;
+    done(
+        stage,
+        &[
+            "restore",
+            "db",
+            "--from",
+            before,
+            "--save-to",
+            &again,
+            "--yes",
+            PATIENT,
+        ],
+        0,
+    )?;
     oracle::check(&stage.cluster, &written.acknowledged)?;
 
     stage.cluster.wait_healthy(SOON)?;
@@ -67,7 +117,10 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
 /// Whether the server that is backed up, the last one, has a binary log.
 fn cluster_has_gtids(stage: &Stage) -> Result<bool> {
     let last = u32::try_from(stage.cluster.pods()?.len())? - 1;
-    Ok(stage.cluster.sql(last, "SELECT @@log_bin AND @@GLOBAL.gtid_binlog_pos <> ''")? == "1")
+    Ok(stage
+        .cluster
+        .sql(last, "SELECT @@log_bin AND @@GLOBAL.gtid_binlog_pos <> ''")?
+        == "1")
 }
 
 /// Physical backups on a PVC and in a local file: a server starts on them, and the changes since then are applied up to a second between
@@ -75,31 +128,80 @@ fn cluster_has_gtids(stage: &Stage) -> Result<bool> {
 pub fn to_a_second(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     create_claim(stage, "backups")?;
-    let (log, local) = (stage.folder.join("to-a-second"), stage.folder.join("physical"));
+    let (log, local) = (
+        stage.folder.join("to-a-second"),
+        stage.folder.join("physical"),
+    );
     let local = local.to_str().context("a path")?;
-    let writers = Writers::resting(cluster, &open_member(stage), WRITERS, Duration::from_millis(2), &log)?;
+    let writers = Writers::resting(
+        cluster,
+        &open_member(stage),
+        WRITERS,
+        Duration::from_millis(2),
+        &log,
+    )?;
     let first = first_rows(&log)?;
     let is_operated = cluster.shape.source == Source::Operator;
     // The roles of the page are for sets without an operator.
-    let run = |args: &[&str]| if is_operated { done(stage, args, 0) } else { by_the_page(stage, args) };
-    run(&["backup", "create", "db", "--method", "physical", "--to", "pvc/backups/base"])?;
+    let run = |args: &[&str]| {
+        if is_operated {
+            done(stage, args, 0)
+        } else {
+            by_the_page(stage, args)
+        }
+    };
+    run(&[
+        "backup",
+        "create",
+        "db",
+        "--method",
+        "physical",
+        "--to",
+        "pvc/backups/base",
+    ])?;
     let listed = run(&["backup", "list", "pvc/backups"])?;
-    ensure!(says(&listed, "base") && says(&listed, "physical"), "{}", told(&listed));
-    done(stage, &["backup", "create", "db", "--method", "physical", "--to", local], 0)?;
+    ensure!(
+        says(&listed, "base") && says(&listed, "physical"),
+        "{}",
+        told(&listed)
+    );
+    done(
+        stage,
+        &[
+            "backup", "create", "db", "--method", "physical", "--to", local,
+        ],
+        0,
+    )?;
     std::thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
     let at = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
     std::thread::sleep(Duration::from_secs(2));
-    let primary = if cluster.shape.kind == Kind::Replication { crate::switchover::primary(stage)? } else { 0 };
+    let primary = if cluster.shape.kind == Kind::Replication {
+        crate::switchover::primary(stage)?
+    } else {
+        0
+    };
     cluster.sql(primary, &format!("DROP TABLE {DATABASE}.w0"))?;
 
-    ensure!(says(&run(&["backup", "verify", local, "--level", "prepare"])?, "no server was started"));
+    ensure!(says(
+        &run(&["backup", "verify", local, "--level", "prepare"])?,
+        "no server was started"
+    ));
     for backup in ["pvc/backups/base", local] {
         let verified = run(&["backup", "verify", backup, "--level", "start"])?;
         ensure!(says(&verified, "without an error"), "{}", told(&verified));
     }
     let began = Instant::now();
-    let restore = ["restore", "db", "--from", "pvc/backups/base", "--save-to", &format!("{local}-before"), "--yes", PATIENT];
+    let restore = [
+        "restore",
+        "db",
+        "--from",
+        "pvc/backups/base",
+        "--save-to",
+        &format!("{local}-before"),
+        "--yes",
+        PATIENT,
+    ];
     if cluster.sql(primary, "SELECT @@log_bin")? == "1" {
         done(stage, &[&restore[..], &["--to-time", &at]].concat(), 0)?;
         oracle::check(cluster, &written.acknowledged)?;
@@ -129,7 +231,13 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
 pub fn beside_writers(stage: &Stage) -> Result<()> {
     add_large_table(stage)?;
     let log = stage.folder.join("acknowledged");
-    let writers = Writers::steady(&stage.cluster, &open_member(stage), WRITERS, Duration::from_millis(20), &log)?;
+    let writers = Writers::steady(
+        &stage.cluster,
+        &open_member(stage),
+        WRITERS,
+        Duration::from_millis(20),
+        &log,
+    )?;
     // It waits until the replica has the large table.
     done(stage, &["backup", "create", "db", PATIENT], 0)?;
     let rows = || fs::read_to_string(&log).map(|log| log.lines().count());
@@ -138,10 +246,17 @@ pub fn beside_writers(stage: &Stage) -> Result<()> {
         let (before, began, _) = (rows()?, Instant::now(), writers.longest_gap());
         match method {
             "none" => std::thread::sleep(Duration::from_secs(5)),
-            _ => drop(done(stage, &["backup", "create", "db", "--method", method, PATIENT], 0)?),
+            _ => drop(done(
+                stage,
+                &["backup", "create", "db", "--method", method, PATIENT],
+                0,
+            )?),
         }
         let rate = (rows()? - before) as f32 / began.elapsed().as_secs_f32();
-        figures.push(format!("{method}: {rate:.0} rows/s, longest gap {:.2} s", writers.longest_gap().as_secs_f32()));
+        figures.push(format!(
+            "{method}: {rate:.0} rows/s, longest gap {:.2} s",
+            writers.longest_gap().as_secs_f32()
+        ));
     }
     let written = writers.stop()?.acknowledged;
     oracle::check(&stage.cluster, &written)?;
@@ -160,11 +275,17 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
     }});
     let object = |kind: &str, name: &str, more: serde_json::Value| {
         let mut spec = json!({"mariaDbRef": {"name": "db"}, "storage": storage});
-        spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        spec.as_object_mut()
+            .unwrap()
+            .extend(more.as_object().unwrap().clone());
         json!({"apiVersion": "k8s.mariadb.com/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec})
     };
     stage.cluster.apply(&[
-        object("Backup", "yearly", json!({"schedule": {"cron": "0 3 1 1 *", "suspend": false}})),
+        object(
+            "Backup",
+            "yearly",
+            json!({"schedule": {"cron": "0 3 1 1 *", "suspend": false}}),
+        ),
         object(
             "Backup",
             "broken",
@@ -178,10 +299,17 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
             "storage": {"volumeSnapshot": {"volumeSnapshotClassName": "bed"}}}),
         ),
         // A template.
-        object("PhysicalBackup", "model", json!({"schedule": {"cron": "0 3 1 1 *", "suspend": true}})),
+        object(
+            "PhysicalBackup",
+            "model",
+            json!({"schedule": {"cron": "0 3 1 1 *", "suspend": true}}),
+        ),
     ])?;
     wait_until("the operator has made their CronJobs", SOON, || {
-        stage.cluster.kubectl(&["get", "cronjob", "yearly", "broken"]).map(drop)
+        stage
+            .cluster
+            .kubectl(&["get", "cronjob", "yearly", "broken"])
+            .map(drop)
     })?;
     let written = writing(stage)?.0.stop()?.acknowledged;
     let (mut took, mut runs) = (Duration::ZERO, vec!["backup/yearly"]);
@@ -192,23 +320,57 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
     for run in runs {
         let began = Instant::now();
         let ended = done(stage, &["backup", "create", "db", "--to", run], 0)?;
-        ensure!(says(&ended, "mariadb-operator has backed up"), "{}", told(&ended));
+        ensure!(
+            says(&ended, "mariadb-operator has backed up"),
+            "{}",
+            told(&ended)
+        );
         took = took.max(began.elapsed());
     }
-    let failed = done(stage, &["backup", "create", "db", "--to", "backup/broken"], 1)?;
-    ensure!(failed.stderr.contains("attempt 1 failed") && failed.stderr.contains("BackoffLimitExceeded"), "{}", told(&failed));
+    let failed = done(
+        stage,
+        &["backup", "create", "db", "--to", "backup/broken"],
+        1,
+    )?;
+    ensure!(
+        failed.stderr.contains("attempt 1 failed")
+            && failed.stderr.contains("BackoffLimitExceeded"),
+        "{}",
+        told(&failed)
+    );
     let missing = done(stage, &["backup", "create", "db", "--to", "backup/none"], 1)?;
-    ensure!(missing.stderr.contains("there is no Backup none"), "{}", told(&missing));
+    ensure!(
+        missing.stderr.contains("there is no Backup none"),
+        "{}",
+        told(&missing)
+    );
     let status = done(stage, &["status", "db"], 0)?;
-    ensure!(says(&status, "ago: backup/yearly") || says(&status, "ago: physicalbackup/model"), "{}", told(&status));
+    ensure!(
+        says(&status, "ago: backup/yearly") || says(&status, "ago: physicalbackup/model"),
+        "{}",
+        told(&status)
+    );
     restore_those_of_the_operator(stage, &written)?;
     done(stage, &["suspend", "db", "--yes", PATIENT], 0)?;
-    ensure!(done(stage, &["backup", "create", "db", "--to", "physicalbackup/model"], 5)?.stderr.contains("suspended"));
+    ensure!(
+        done(
+            stage,
+            &["backup", "create", "db", "--to", "physicalbackup/model"],
+            5
+        )?
+        .stderr
+        .contains("suspended")
+    );
     done(stage, &["unsuspend", "db", "--yes", PATIENT], 0)?;
-    stage.cluster.kubectl(&["delete", "backups.k8s.mariadb.com,physicalbackups.k8s.mariadb.com", "--all"])?;
+    stage.cluster.kubectl(&[
+        "delete",
+        "backups.k8s.mariadb.com,physicalbackups.k8s.mariadb.com",
+        "--all",
+    ])?;
     stage.record(Record {
         fault: "none: mariadb-operator is asked for backups".to_owned(),
-        did: "waited for their end, reported the one that failed, and restored the others".to_owned(),
+        did: "waited for their end, reported the one that failed, and restored the others"
+            .to_owned(),
         took: Some(took),
         acknowledged: None,
     })
@@ -217,20 +379,56 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
 /// From `backup show` to the files, as a user finds them.
 fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Result<()> {
     let document = |args: &[&str], exit| {
-        Ok::<Value, anyhow::Error>(serde_json::from_str(&done(stage, &[args, &["-o", "json"]].concat(), exit)?.stdout)?)
+        Ok::<Value, anyhow::Error>(serde_json::from_str(
+            &done(stage, &[args, &["-o", "json"]].concat(), exit)?.stdout,
+        )?)
     };
     let shown = document(&["backup", "show", "db"], 3)?;
-    let good: Vec<&Value> =
-        shown["schedules"].as_array().into_iter().flatten().filter(|schedule| schedule["state"] == "ok").collect();
-    ensure!(good.len() == if stage.cluster.shape.kind == Kind::Replication { 3 } else { 1 }, "{shown:#}");
-    for storage in good.iter().filter_map(|schedule| schedule["storage"].as_str()) {
+    let good: Vec<&Value> = shown["schedules"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|schedule| schedule["state"] == "ok")
+        .collect();
+    ensure!(
+        good.len()
+            == if stage.cluster.shape.kind == Kind::Replication {
+                3
+            } else {
+                1
+            },
+        "{shown:#}"
+    );
+    for storage in good
+        .iter()
+        .filter_map(|schedule| schedule["storage"].as_str())
+    {
         let listed = document(&["backup", "list", storage], 0)?;
-        let mut names = listed["others"].as_array().into_iter().flatten().filter_map(|file| file["name"].as_str());
-        let name = names.find(|name| !name.ends_with(".txt")).with_context(|| format!("{listed:#}"))?;
+        let mut names = listed["others"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|file| file["name"].as_str());
+        let name = names
+            .find(|name| !name.ends_with(".txt"))
+            .with_context(|| format!("{listed:#}"))?;
         let place = format!("{}/{name}", storage.trim_end_matches('/'));
-        stage.cluster.sql(crate::restore::writable(stage)?, &format!("DROP TABLE {DATABASE}.w0"))?;
-        let method = if name.contains(".xb") { "physical" } else { "logical" };
-        done(stage, &["restore", "db", "--from", &place, "--method", method, "--yes", PATIENT], 0)?;
+        stage.cluster.sql(
+            crate::restore::writable(stage)?,
+            &format!("DROP TABLE {DATABASE}.w0"),
+        )?;
+        let method = if name.contains(".xb") {
+            "physical"
+        } else {
+            "logical"
+        };
+        done(
+            stage,
+            &[
+                "restore", "db", "--from", &place, "--method", method, "--yes", PATIENT,
+            ],
+            0,
+        )?;
         oracle::check(&stage.cluster, written)?;
     }
     Ok(())
@@ -244,33 +442,71 @@ pub fn cut(stage: &Stage) -> Result<()> {
         "spec": {"accessModes": ["ReadWriteOnce"], "storageClassName": "bed-ext4", "resources": {"requests": {"storage": "64Mi"}}},
     })])?;
     add_large_table(stage)?;
-    let full = done(stage, &["backup", "create", "db", "--from", "db-0", "--to", "pvc/cut/full"], 1)?;
-    ensure!(full.stderr.contains("No space left on device"), "{}", told(&full));
+    let full = done(
+        stage,
+        &[
+            "backup",
+            "create",
+            "db",
+            "--from",
+            "db-0",
+            "--to",
+            "pvc/cut/full",
+        ],
+        1,
+    )?;
+    ensure!(
+        full.stderr.contains("No space left on device"),
+        "{}",
+        told(&full)
+    );
 
     let file = stage.folder.join("cut");
-    let create = ["backup", "create", "db", "--from", "db-0", "--method", "physical", "--to", file.to_str().context("a path")?];
+    let create = [
+        "backup",
+        "create",
+        "db",
+        "--from",
+        "db-0",
+        "--method",
+        "physical",
+        "--to",
+        file.to_str().context("a path")?,
+    ];
     let part = stage.folder.join("cut.part");
-    let grows = |_: &serde_json::Value, _: &[String]| fs::metadata(&part).is_ok_and(|part| part.len() > 1 << 20);
+    let grows = |_: &serde_json::Value, _: &[String]| {
+        fs::metadata(&part).is_ok_and(|part| part.len() > 1 << 20)
+    };
     kill_when(stage, &create, grows)?;
     ensure!(!file.exists(), "a part has the name of the backup");
     fs::remove_file(&part)?;
     let began = Instant::now();
     let args = [&create[..], &["-n", &cluster.namespace]].concat();
     let mut cut = stage.plugin.command(&args);
-    let running = cut.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped()).spawn()?;
+    let running = cut
+        .stdout(std::process::Stdio::piped())
+        .stderr(std::process::Stdio::piped())
+        .spawn()?;
     wait_until("the backup arrives", SOON, || {
-        ensure!(fs::metadata(&part).is_ok_and(|part| part.len() > 1 << 20), "not yet");
+        ensure!(
+            fs::metadata(&part).is_ok_and(|part| part.len() > 1 << 20),
+            "not yet"
+        );
         Ok(())
     })?;
     stage.faults.kill_server(&cluster.pod(0)?)?;
     let ended = running.wait_with_output()?;
-    ensure!(ended.status.code() == Some(1) && !file.exists(), "{ended:?}");
+    ensure!(
+        ended.status.code() == Some(1) && !file.exists(),
+        "{ended:?}"
+    );
     let took = began.elapsed();
     cluster.wait_healthy(SOON * 2)?;
     cluster.sql(0, &format!("DROP TABLE {DATABASE}.large"))?;
     cluster.kubectl(&["delete", "pvc", "cut", "--wait=false"])?;
     stage.record(Record {
-        fault: "the server or the plugin is killed while a backup is made, or its volume is full".to_owned(),
+        fault: "the server or the plugin is killed while a backup is made, or its volume is full"
+            .to_owned(),
         did: "reported the failure; no part of a backup has the name of one".to_owned(),
         took: Some(took),
         acknowledged: None,
@@ -279,17 +515,51 @@ pub fn cut(stage: &Stage) -> Result<()> {
 
 /// The plugin is killed while the databases are being replaced.
 pub fn killed(stage: &Stage) -> Result<()> {
-    let (log, backup, before) = (stage.folder.join("killed"), stage.folder.join("older"), stage.folder.join("newer"));
-    let (backup, before) = (backup.to_str().context("a path")?, before.to_str().context("a path")?);
-    done(stage, &["backup", "create", "db", "--to", backup, PATIENT], 0)?;
-    let writers = Writers::resting(&stage.cluster, &Target::Any, WRITERS, Duration::from_millis(2), &log)?;
+    let (log, backup, before) = (
+        stage.folder.join("killed"),
+        stage.folder.join("older"),
+        stage.folder.join("newer"),
+    );
+    let (backup, before) = (
+        backup.to_str().context("a path")?,
+        before.to_str().context("a path")?,
+    );
+    done(
+        stage,
+        &["backup", "create", "db", "--to", backup, PATIENT],
+        0,
+    )?;
+    let writers = Writers::resting(
+        &stage.cluster,
+        &Target::Any,
+        WRITERS,
+        Duration::from_millis(2),
+        &log,
+    )?;
     std::thread::sleep(Duration::from_secs(2));
     let written = writers.stop()?;
     let began = Instant::now();
     let is_closed = |_: &serde_json::Value, _: &[String]| {
-        fs::exists(before).is_ok_and(|there| there) && stage.cluster.sql(0, "SELECT @@read_only").is_ok_and(|value| value == "1")
+        fs::exists(before).is_ok_and(|there| there)
+            && stage
+                .cluster
+                .sql(0, "SELECT @@read_only")
+                .is_ok_and(|value| value == "1")
     };
-    kill_when(stage, &["restore", "db", "--from", backup, "--save-to", before, "--yes", PATIENT], is_closed)?;
+    kill_when(
+        stage,
+        &[
+            "restore",
+            "db",
+            "--from",
+            backup,
+            "--save-to",
+            before,
+            "--yes",
+            PATIENT,
+        ],
+        is_closed,
+    )?;
     done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
     oracle::check(&stage.cluster, &written.acknowledged)?;
     stage.record(Record {
@@ -309,7 +579,10 @@ pub fn create_claim(stage: &Stage, name: &str) -> Result<()> {
 
 /// 100 MB that cannot be compressed, so that a backup takes some seconds.
 pub fn add_large_table(stage: &Stage) -> Result<()> {
-    stage.cluster.sql(0, &format!("CREATE OR REPLACE TABLE {DATABASE}.large (b BLOB) ENGINE=InnoDB"))?;
+    stage.cluster.sql(
+        0,
+        &format!("CREATE OR REPLACE TABLE {DATABASE}.large (b BLOB) ENGINE=InnoDB"),
+    )?;
     for _ in 0..4 {
         stage
             .cluster
@@ -321,12 +594,22 @@ pub fn add_large_table(stage: &Stage) -> Result<()> {
 /// Writers that have written some rows, and these rows.
 pub fn writing(stage: &Stage) -> Result<(Writers, Acknowledged)> {
     let (log, cluster) = (stage.folder.join("acknowledged"), &stage.cluster);
-    let writers = Writers::resting(cluster, &open_member(stage), WRITERS, Duration::from_millis(20), &log)?;
+    let writers = Writers::resting(
+        cluster,
+        &open_member(stage),
+        WRITERS,
+        Duration::from_millis(20),
+        &log,
+    )?;
     Ok((writers, first_rows(&log)?))
 }
 
 fn open_member(stage: &Stage) -> Target {
-    if stage.cluster.shape.kind == Kind::Replication { Target::Writable } else { Target::Any }
+    if stage.cluster.shape.kind == Kind::Replication {
+        Target::Writable
+    } else {
+        Target::Any
+    }
 }
 
 /// Waits until the writers have written rows, and returns these rows.
@@ -344,7 +627,9 @@ fn acknowledged(log: &str) -> Acknowledged {
     let mut rows = vec![BTreeSet::new(); WRITERS];
     for line in log.lines() {
         let row = line.strip_prefix('w').and_then(|line| line.split_once(' '));
-        if let Some((writer, id)) = row.and_then(|(writer, id)| Some((writer.parse::<usize>().ok()?, id.parse().ok()?))) {
+        if let Some((writer, id)) =
+            row.and_then(|(writer, id)| Some((writer.parse::<usize>().ok()?, id.parse().ok()?)))
+        {
             rows[writer].insert(id);
         }
     }

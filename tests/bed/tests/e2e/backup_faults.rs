@@ -30,15 +30,28 @@ struct ObjectStore {
 impl ObjectStore {
     /// `year`: in which its certificate expires.
     fn start(folder: &Path, year: i32) -> Result<Self> {
-        let (key, mut certificate) = (rcgen::KeyPair::generate()?, rcgen::CertificateParams::new(["127.0.0.1".to_owned()])?);
+        let (key, mut certificate) = (
+            rcgen::KeyPair::generate()?,
+            rcgen::CertificateParams::new(["127.0.0.1".to_owned()])?,
+        );
         certificate.not_after = rcgen::date_time_ymd(year, 1, 1);
         fs::create_dir_all(folder.join("objects/shop"))?;
-        fs::write(folder.join("public.crt"), certificate.self_signed(&key)?.pem())?;
+        fs::write(
+            folder.join("public.crt"),
+            certificate.self_signed(&key)?.pem(),
+        )?;
         fs::write(folder.join("private.key"), key.serialize_pem())?;
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
         let mut command = Command::new(minio(&Cache::open()?, &Progress::new())?);
         command
-            .args(["server", "objects", "--address", &address, "--certs-dir", "."])
+            .args([
+                "server",
+                "objects",
+                "--address",
+                &address,
+                "--certs-dir",
+                ".",
+            ])
             .current_dir(folder)
             .env_clear()
             .env("HOME", folder);
@@ -48,16 +61,30 @@ impl ObjectStore {
             ("MINIO_UPDATE", "off"),
             ("MINIO_BROWSER", "off"),
         ]);
-        let store =
-            Self { server: command.stdout(Stdio::null()).stderr(fs::File::create(folder.join("minio.log"))?).spawn()?, address };
-        wait_until("the object store listens", SOON, || Ok(TcpStream::connect(&store.address).map(drop)?))?;
+        let store = Self {
+            server: command
+                .stdout(Stdio::null())
+                .stderr(fs::File::create(folder.join("minio.log"))?)
+                .spawn()?,
+            address,
+        };
+        wait_until("the object store listens", SOON, || {
+            Ok(TcpStream::connect(&store.address).map(drop)?)
+        })?;
         Ok(store)
     }
 
     fn command(&self, stage: &Stage, args: &str, key: &str) -> Command {
-        let args: Vec<&str> = args.split(' ').chain(["-n", &stage.cluster.namespace, PATIENT]).collect();
+        let args: Vec<&str> = args
+            .split(' ')
+            .chain(["-n", &stage.cluster.namespace, PATIENT])
+            .collect();
         let mut command = stage.plugin.command(&args);
-        command.envs([("AWS_ACCESS_KEY_ID", "trial"), ("AWS_SECRET_ACCESS_KEY", key), ("SSL_CERT_FILE", "public.crt")]);
+        command.envs([
+            ("AWS_ACCESS_KEY_ID", "trial"),
+            ("AWS_SECRET_ACCESS_KEY", key),
+            ("SSL_CERT_FILE", "public.crt"),
+        ]);
         command.env("AWS_ENDPOINT_URL", format!("https://{}", self.address));
         command
     }
@@ -72,7 +99,11 @@ impl Drop for ObjectStore {
 
 fn ends(command: Command, exit: i32, word: &str) -> Result<Ended> {
     let ended = run(command, "", 4 * SOON)?;
-    ensure!(ended.code == Some(exit) && told(&ended).contains(word) && !told(&ended).contains(KEY), "{word}: {}", told(&ended));
+    ensure!(
+        ended.code == Some(exit) && told(&ended).contains(word) && !told(&ended).contains(KEY),
+        "{word}: {}",
+        told(&ended)
+    );
     Ok(ended)
 }
 
@@ -82,15 +113,26 @@ pub fn bucket(stage: &Stage) -> Result<()> {
     add_large_table(stage)?;
     let started = || {
         let store = ObjectStore::start(&stage.folder, 2999)?;
-        wait_until("the bucket can be listed", SOON, || ends(store.command(stage, "backup list s3://shop", KEY), 0, "").map(drop))
-            .map(|_| store)
+        wait_until("the bucket can be listed", SOON, || {
+            ends(store.command(stage, "backup list s3://shop", KEY), 0, "").map(drop)
+        })
+        .map(|_| store)
     };
     let store = started()?;
-    ends(store.command(stage, &create("denied"), "wrong"), 1, "signature")?;
+    ends(
+        store.command(stage, &create("denied"), "wrong"),
+        1,
+        "signature",
+    )?;
     let command = store.command(stage, &create("cut"), KEY);
     let cut = thread::spawn(|| ends(command, 1, "object store"));
     wait_until("the upload has begun", SOON, || {
-        ensure!(fs::read_dir(stage.folder.join("objects/.minio.sys/multipart"))?.next().is_some(), "not yet");
+        ensure!(
+            fs::read_dir(stage.folder.join("objects/.minio.sys/multipart"))?
+                .next()
+                .is_some(),
+            "not yet"
+        );
         Ok(())
     })?;
     drop(store);
@@ -100,30 +142,71 @@ pub fn bucket(stage: &Stage) -> Result<()> {
     ends(store.command(stage, &create("expired"), KEY), 1, "expired")?;
     drop(store);
     let store = started()?;
-    ends(store.command(stage, "backup list s3://shop", KEY), 0, "No backups")?;
-    ends(store.command(stage, &create("monday:1"), KEY), 0, "complete")?;
-    ends(store.command(stage, "backup list s3://shop", KEY), 0, "monday:1")?;
+    ends(
+        store.command(stage, "backup list s3://shop", KEY),
+        0,
+        "No backups",
+    )?;
+    ends(
+        store.command(stage, &create("monday:1"), KEY),
+        0,
+        "complete",
+    )?;
+    ends(
+        store.command(stage, "backup list s3://shop", KEY),
+        0,
+        "monday:1",
+    )?;
     stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
-    ends(store.command(stage, "restore db --method physical --yes --from s3://shop/monday:1", KEY), 0, "is running")?;
+    ends(
+        store.command(
+            stage,
+            "restore db --method physical --yes --from s3://shop/monday:1",
+            KEY,
+        ),
+        0,
+        "is running",
+    )?;
     oracle::check(&stage.cluster, &written)?;
-    stage.said("the object store is killed, has an expired certificate, or rejects the key", "the backup failed, with the reason")
+    stage.said(
+        "the object store is killed, has an expired certificate, or rejects the key",
+        "the backup failed, with the reason",
+    )
 }
 
 /// The storage reports an error, or takes no snapshot and the plugin is killed while it holds the lock.
 pub fn snapshot(stage: &Stage) -> Result<()> {
-    let create =
-        |class| ["backup", "create", "db", "--to", "volumesnapshot/cut", "--from", "db-2", "--snapshot-class", class, PATIENT];
+    let create = |class| {
+        [
+            "backup",
+            "create",
+            "db",
+            "--to",
+            "volumesnapshot/cut",
+            "--from",
+            "db-2",
+            "--snapshot-class",
+            class,
+            PATIENT,
+        ]
+    };
     let (writers, _) = writing(stage)?;
     let failed = done(stage, &create("none"), 1)?;
     ensure!(
-        failed.stderr.contains("VolumeSnapshotClass") && stage.cluster.get("volumesnapshot/cut").is_err(),
+        failed.stderr.contains("VolumeSnapshotClass")
+            && stage.cluster.get("volumesnapshot/cut").is_err(),
         "{}",
         told(&failed)
     );
-    kill_when(stage, &create("stuck"), |_, _| stage.cluster.get("volumesnapshot/cut").is_ok())?;
+    kill_when(stage, &create("stuck"), |_, _| {
+        stage.cluster.get("volumesnapshot/cut").is_ok()
+    })?;
     is_unlocked(stage, 2)?;
     oracle::check(&stage.cluster, &writers.stop()?.acknowledged)?;
-    ensure!(says(&done(stage, &["backup", "list", "volumesnapshot/cut"], 0)?, "incomplete"));
+    ensure!(says(
+        &done(stage, &["backup", "list", "volumesnapshot/cut"], 0)?,
+        "incomplete"
+    ));
     stage.said(
         "the plugin is killed while it blocks commits for a snapshot",
         "the lock ended, and the snapshot is listed as incomplete",
@@ -137,14 +220,36 @@ pub fn receiver(stage: &Stage) -> Result<()> {
     create_claim(stage, "backups")?;
     for is_node in [false, true] {
         let place = format!("pvc/backups/{is_node}");
-        let command = stage.plugin.command(&["backup", "create", "db", "--to", &place, "-n", &cluster.namespace, PATIENT]);
+        let command = stage.plugin.command(&[
+            "backup",
+            "create",
+            "db",
+            "--to",
+            &place,
+            "-n",
+            &cluster.namespace,
+            PATIENT,
+        ]);
         let cut = thread::spawn(|| ends(command, 1, "the backup failed"));
         wait_until("the backup is sent", SOON, || {
-            ensure!(!stage.faults.processes(&cluster.pod(0)?, "mariadb-dump")?.is_empty(), "not yet");
+            ensure!(
+                !stage
+                    .faults
+                    .processes(&cluster.pod(0)?, "mariadb-dump")?
+                    .is_empty(),
+                "not yet"
+            );
             Ok(())
         })?;
-        let helper = cluster.pod_named(&pods(stage)?.into_iter().find(|pod| pod.contains("store")).unwrap_or_default())?;
-        let off = is_node.then(|| stage.faults.power_off(helper.node()?)).transpose()?;
+        let helper = cluster.pod_named(
+            &pods(stage)?
+                .into_iter()
+                .find(|pod| pod.contains("store"))
+                .unwrap_or_default(),
+        )?;
+        let off = is_node
+            .then(|| stage.faults.power_off(helper.node()?))
+            .transpose()?;
         if !is_node {
             cluster.kubectl(&["delete", "job", "--all", "--wait=false"])?;
         }
@@ -153,19 +258,30 @@ pub fn receiver(stage: &Stage) -> Result<()> {
         cluster.wait_healthy(2 * SOON)?;
         is_unlocked(stage, 0)?;
     }
-    ensure!(done(stage, &["backup", "list", "pvc/backups", "-o", "name"], 0)?.stdout.is_empty(), "a part counts as a backup");
-    stage.said("the Job that stores a backup is deleted, or its node is switched off", "the backup failed, and is not listed")
+    ensure!(
+        done(stage, &["backup", "list", "pvc/backups", "-o", "name"], 0)?
+            .stdout
+            .is_empty(),
+        "a part counts as a backup"
+    );
+    stage.said(
+        "the Job that stores a backup is deleted, or its node is switched off",
+        "the backup failed, and is not listed",
+    )
 }
 
 fn is_unlocked(stage: &Stage, ordinal: u32) -> Result<()> {
     let sql = |statement| stage.cluster.sql(ordinal, statement);
     wait_until("the backup has ended on the server", SOON, || {
         ensure!(
-            sql("SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT /*!%'")? == "0",
+            sql(
+                "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT /*!%'"
+            )? == "0",
             "a dump is running"
         );
         ensure!(
-            stage.cluster.shape.kind != Kind::Galera || sql("SHOW STATUS LIKE 'wsrep_desync_count'")?.ends_with('0'),
+            stage.cluster.shape.kind != Kind::Galera
+                || sql("SHOW STATUS LIKE 'wsrep_desync_count'")?.ends_with('0'),
             "it is desynced"
         );
         sql("SET lock_wait_timeout = 1; BACKUP STAGE START; BACKUP STAGE END").map(drop)

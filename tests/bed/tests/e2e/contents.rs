@@ -27,29 +27,46 @@ const SHARED: [&str; 12] = [
     "CREATE EVENT odd.hourly ON SCHEDULE EVERY 1 HOUR DO DELETE FROM odd.texts WHERE id = 99",
 ];
 /// Galera does not replicate their rows.
-const LOCAL: [&str; 2] =
-    ["CREATE TABLE odd.old (id INT PRIMARY KEY) ENGINE=MyISAM", "CREATE TABLE `odd`.`with blank` (id INT) ENGINE=Aria"];
-const ROWS: [&str; 2] = ["INSERT INTO odd.old VALUES (1), (2)", "INSERT INTO `odd`.`with blank` VALUES (3)"];
+const LOCAL: [&str; 2] = [
+    "CREATE TABLE odd.old (id INT PRIMARY KEY) ENGINE=MyISAM",
+    "CREATE TABLE `odd`.`with blank` (id INT) ENGINE=Aria",
+];
+const ROWS: [&str; 2] = [
+    "INSERT INTO odd.old VALUES (1), (2)",
+    "INSERT INTO `odd`.`with blank` VALUES (3)",
+];
 const SUM: &str = "SELECT (SELECT HEX(t) FROM odd.texts), (SELECT MD5(b) FROM odd.large), (SELECT COUNT(*) FROM odd.audited FOR SYSTEM_TIME ALL), \
                    (SELECT COUNT(*) FROM odd.old), (SELECT SUM(id) FROM `odd`.`with blank`)";
-const SETTINGS: &str = "SELECT @@GLOBAL.max_allowed_packet, @@GLOBAL.wsrep_mode, @@GLOBAL.read_only";
+const SETTINGS: &str =
+    "SELECT @@GLOBAL.max_allowed_packet, @@GLOBAL.wsrep_mode, @@GLOBAL.read_only";
 
 pub fn unusual(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     let all: Vec<u32> = (0..u32::try_from(cluster.pods()?.len())?).collect();
     let is_galera = cluster.shape.kind == Kind::Galera;
-    let primary = if cluster.shape.kind == Kind::Replication { crate::switchover::primary(stage)? } else { 0 };
+    let primary = if cluster.shape.kind == Kind::Replication {
+        crate::switchover::primary(stage)?
+    } else {
+        0
+    };
     for statement in SHARED.iter().chain(&LOCAL) {
         cluster.sql(primary, statement)?;
     }
-    for ordinal in all.iter().filter(|ordinal| is_galera || **ordinal == primary) {
+    for ordinal in all
+        .iter()
+        .filter(|ordinal| is_galera || **ordinal == primary)
+    {
         for statement in ROWS {
             cluster.sql(*ordinal, statement)?;
         }
     }
     // Images and charts set it for their clients.
     for ordinal in &all {
-        cluster.exec(*ordinal, "printf '[client]\\ndefault-character-set=latin1\\n' >\"$HOME/.my.cnf\"", "")?;
+        cluster.exec(
+            *ordinal,
+            "printf '[client]\\ndefault-character-set=latin1\\n' >\"$HOME/.my.cnf\"",
+            "",
+        )?;
     }
     let same = |sum: &str| {
         all.iter().try_for_each(|ordinal| {
@@ -59,27 +76,61 @@ pub fn unusual(stage: &Stage) -> Result<()> {
         })
     };
     let before = cluster.sql(primary, SUM)?;
-    ensure!(before.starts_with("F09F9880C3A9") && before.contains("\t2\t2\t3"), "{before}");
+    ensure!(
+        before.starts_with("F09F9880C3A9") && before.contains("\t2\t2\t3"),
+        "{before}"
+    );
     wait_until("every server has the rows", SOON, || same(&before))?;
     let settings = cluster.sql(primary, SETTINGS)?;
 
-    let (backup, saved) = (stage.folder.join("unusual"), stage.folder.join("unusual-before"));
-    let (backup, saved) = (backup.to_str().context("a path")?, saved.to_str().context("a path")?);
-    let made = done(stage, &["backup", "create", "db", "--to", backup, PATIENT], 0)?;
+    let (backup, saved) = (
+        stage.folder.join("unusual"),
+        stage.folder.join("unusual-before"),
+    );
+    let (backup, saved) = (
+        backup.to_str().context("a path")?,
+        saved.to_str().context("a path")?,
+    );
+    let made = done(
+        stage,
+        &["backup", "create", "db", "--to", backup, PATIENT],
+        0,
+    )?;
     ensure!(made.stdout.contains("odd.broken"), "{}", told(&made));
     done(stage, &["backup", "verify", backup, "--level", "start"], 0)?;
     cluster.sql(primary, "UPDATE odd.texts SET t = 'lost'")?;
     cluster.sql(primary, "DROP TABLE odd.large, odd.audited, odd.old")?;
 
     let began = Instant::now();
-    done(stage, &["restore", "db", "--from", backup, "--save-to", saved, "--yes", PATIENT], 0)?;
+    done(
+        stage,
+        &[
+            "restore",
+            "db",
+            "--from",
+            backup,
+            "--save-to",
+            saved,
+            "--yes",
+            PATIENT,
+        ],
+        0,
+    )?;
     let took = began.elapsed();
     wait_until("every server has the rows again", SOON, || same(&before))?;
     let after = cluster.sql(primary, SETTINGS)?;
     ensure!(after == settings, "{settings} became {after}");
-    let runs = |ordinal: &u32| cluster.sql(*ordinal, "SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_SCHEMA = 'odd'");
+    let runs = |ordinal: &u32| {
+        cluster.sql(
+            *ordinal,
+            "SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_SCHEMA = 'odd'",
+        )
+    };
     let runs: Vec<String> = all.iter().map(runs).collect::<Result<_>>()?;
-    ensure!(runs.iter().filter(|status| *status == "ENABLED").count() == 1, "the event is {runs:?}");
+    ensure!(
+        runs.iter().filter(|status| *status == "ENABLED").count() == 1,
+        "the event is {runs:?}"
+    );
     for ordinal in &all {
         cluster.exec(*ordinal, "rm -f \"$HOME/.my.cnf\"", "")?;
     }

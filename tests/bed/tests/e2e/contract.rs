@@ -29,13 +29,17 @@ pub fn replication(stage: &Stage) -> Result<()> {
 }
 
 fn keeps(stage: &Stage, name: &str) -> Result<()> {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../contract").join(name);
-    let text = fs::read_to_string(&file).with_context(|| format!("{} cannot be read", file.display()))?;
+    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../contract")
+        .join(name);
+    let text =
+        fs::read_to_string(&file).with_context(|| format!("{} cannot be read", file.display()))?;
     let update = std::env::var_os("UPDATE_CONTRACT").is_some();
     let mut steps = reduce::parse(&text);
     let mut cuts = Vec::new();
     for step in &mut steps {
-        act(stage, &mut cuts, &step.action).with_context(|| format!("the step `{}` of {name}", step.action))?;
+        act(stage, &mut cuts, &step.action)
+            .with_context(|| format!("the step `{}` of {name}", step.action))?;
         if update {
             step.state = settled(stage)?;
         } else {
@@ -43,7 +47,8 @@ fn keeps(stage: &Stage, name: &str) -> Result<()> {
         }
     }
     if update {
-        fs::write(&file, reduce::render(&steps)).with_context(|| format!("{} cannot be written", file.display()))?;
+        fs::write(&file, reduce::render(&steps))
+            .with_context(|| format!("{} cannot be written", file.display()))?;
     }
     Ok(())
 }
@@ -51,13 +56,23 @@ fn keeps(stage: &Stage, name: &str) -> Result<()> {
 fn act(stage: &Stage, cuts: &mut Vec<Lasting>, action: &str) -> Result<()> {
     let cluster = &stage.cluster;
     match action.split_whitespace().collect::<Vec<_>>().as_slice() {
-        ["start"] => cluster.sql(0, "CREATE TABLE trial.contract (id INT AUTO_INCREMENT PRIMARY KEY)").map(drop),
-        ["write", pod] => cluster.sql(ordinal(pod)?, "INSERT INTO trial.contract VALUES ()").map(drop),
+        ["start"] => cluster
+            .sql(
+                0,
+                "CREATE TABLE trial.contract (id INT AUTO_INCREMENT PRIMARY KEY)",
+            )
+            .map(drop),
+        ["write", pod] => cluster
+            .sql(ordinal(pod)?, "INSERT INTO trial.contract VALUES ()")
+            .map(drop),
         ["cut", alone @ ..] => {
             let pods = cluster.pods()?;
             for (at, one) in pods.iter().enumerate() {
                 for other in &pods[at + 1..] {
-                    if [one, other].iter().any(|pod| alone.contains(&pod.name.as_str())) {
+                    if [one, other]
+                        .iter()
+                        .any(|pod| alone.contains(&pod.name.as_str()))
+                    {
                         cuts.extend(stage.faults.partition(&[one], &[other])?);
                     }
                 }
@@ -66,23 +81,45 @@ fn act(stage: &Stage, cuts: &mut Vec<Lasting>, action: &str) -> Result<()> {
         }
         ["heal"] => cuts.drain(..).try_for_each(Lasting::heal),
         ["bootstrap", pod] => pc_bootstrap(stage, ordinal(pod)?),
-        ["scale", replicas] => cluster.kubectl(&["scale", "sts/db", &format!("--replicas={replicas}")]).map(drop),
-        ["stop", "applying", pod] => cluster.sql(ordinal(pod)?, "STOP SLAVE SQL_THREAD").map(drop),
-        ["start", "applying", pod] => cluster.sql(ordinal(pod)?, "START SLAVE SQL_THREAD").map(drop),
+        ["scale", replicas] => cluster
+            .kubectl(&["scale", "sts/db", &format!("--replicas={replicas}")])
+            .map(drop),
+        ["stop", "applying", pod] => cluster
+            .sql(ordinal(pod)?, "STOP SLAVE SQL_THREAD")
+            .map(drop),
+        ["start", "applying", pod] => cluster
+            .sql(ordinal(pod)?, "START SLAVE SQL_THREAD")
+            .map(drop),
         _ => bail!("unknown step"),
     }
 }
 
 fn ordinal(pod: &str) -> Result<u32> {
-    pod.rsplit('-').next().and_then(|ordinal| ordinal.parse().ok()).with_context(|| format!("`{pod}` is no pod of a set"))
+    pod.rsplit('-')
+        .next()
+        .and_then(|ordinal| ordinal.parse().ok())
+        .with_context(|| format!("`{pod}` is no pod of a set"))
 }
 
 /// The current state. It is an error if a pod does not respond, as on a busy machine.
 fn look(stage: &Stage) -> Result<Vec<String>> {
-    let seen = stage.plugin.run(&["status", "sts/db", "-n", &stage.cluster.namespace, "-o", "json", "--pod-timeout", "20s"])?;
-    let document: Value =
-        serde_json::from_str(&seen.stdout).with_context(|| format!("no document: {}{}", seen.stdout, seen.stderr))?;
-    ensure!(document["unseen"] == json!([]), "not everything was seen: {}", document["unseen"]);
+    let seen = stage.plugin.run(&[
+        "status",
+        "sts/db",
+        "-n",
+        &stage.cluster.namespace,
+        "-o",
+        "json",
+        "--pod-timeout",
+        "20s",
+    ])?;
+    let document: Value = serde_json::from_str(&seen.stdout)
+        .with_context(|| format!("no document: {}{}", seen.stdout, seen.stderr))?;
+    ensure!(
+        document["unseen"] == json!([]),
+        "not everything was seen: {}",
+        document["unseen"]
+    );
     Ok(reduce::reduce(&document))
 }
 
@@ -90,14 +127,23 @@ fn look(stage: &Stage) -> Result<Vec<String>> {
 fn reaches(stage: &Stage, step: &reduce::Step) -> Result<()> {
     let agrees = || {
         let state = look(stage)?;
-        ensure!(state == step.state, "the servers show\n{}\nand the contract says\n{}", state.join("\n"), step.state.join("\n"));
+        ensure!(
+            state == step.state,
+            "the servers show\n{}\nand the contract says\n{}",
+            state.join("\n"),
+            step.state.join("\n")
+        );
         Ok(())
     };
-    wait_until(&format!("the state after `{}`", step.action), SETTLES, || {
-        agrees()?;
-        thread::sleep(Duration::from_secs(2));
-        agrees()
-    })
+    wait_until(
+        &format!("the state after `{}`", step.action),
+        SETTLES,
+        || {
+            agrees()?;
+            thread::sleep(Duration::from_secs(2));
+            agrees()
+        },
+    )
     .map(drop)
 }
 

@@ -16,14 +16,27 @@ use crate::stage::{SOON, Stage};
 use crate::upgrade::{PATIENT, are, is, partition, tell, under_load, whole};
 
 /// Begins an upgrade, and runs `disturb` as soon as its partition has reached `opened`.
-fn disturbed(stage: &Stage, opened: u64, more: &[&str], exit: i32, disturb: impl FnOnce() -> Result<()>) -> Result<Ended> {
+fn disturbed(
+    stage: &Stage,
+    opened: u64,
+    more: &[&str],
+    exit: i32,
+    disturb: impl FnOnce() -> Result<()>,
+) -> Result<Ended> {
     let Pair { other, .. } = &stage.images;
-    let args = [&["upgrade", "db", "--image", &other.image, "--yes", PATIENT], more].concat();
+    let args = [
+        &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
+        more,
+    ]
+    .concat();
     thread::scope(|scope| {
         let upgrade = scope.spawn(|| done(stage, &args, exit));
-        let in_the_middle = |set: &Value, _: &[String]| upgrade.is_finished() || partition(set) == opened;
+        let in_the_middle =
+            |set: &Value, _: &[String]| upgrade.is_finished() || partition(set) == opened;
         let disturbance = until(stage, in_the_middle).and_then(|()| disturb());
-        let ended = upgrade.join().map_err(|_| anyhow!("the upgrade panicked"))??;
+        let ended = upgrade
+            .join()
+            .map_err(|_| anyhow!("the upgrade panicked"))??;
         disturbance.map(|()| ended)
     })
 }
@@ -32,7 +45,12 @@ fn disturbed(stage: &Stage, opened: u64, more: &[&str], exit: i32, disturb: impl
 pub fn pods_deleted(stage: &Stage) -> Result<()> {
     let Pair { newest, other } = &stage.images;
     let began = Instant::now();
-    let delete = |pod: &str| stage.cluster.kubectl(&["delete", "pod", pod, "--wait=false"]).map(drop);
+    let delete = |pod: &str| {
+        stage
+            .cluster
+            .kubectl(&["delete", "pod", pod, "--wait=false"])
+            .map(drop)
+    };
     let written = under_load(stage, || {
         disturbed(stage, 2, &[], 0, || {
             delete("db-0")?;
@@ -45,9 +63,14 @@ pub fn pods_deleted(stage: &Stage) -> Result<()> {
     are(stage, [other; 3])?;
     whole(stage, &written, 0)?;
     tell(&written);
-    done(stage, &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT], 0)?;
+    done(
+        stage,
+        &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+        0,
+    )?;
     stage.record(Record {
-        fault: "somebody deletes db-0 while db-2 is being replaced, and db-2 while db-1 is".to_owned(),
+        fault: "somebody deletes db-0 while db-2 is being replaced, and db-2 while db-1 is"
+            .to_owned(),
         did: "waited until all were together again each time, and went on".to_owned(),
         took: Some(took),
         acknowledged: Some(written.acknowledged.rows()),
@@ -84,7 +107,11 @@ pub fn never_synced(stage: &Stage) -> Result<()> {
     are(stage, [other; 3])?;
     whole(stage, &written, 0)?;
     tell(&written);
-    done(stage, &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT], 0)?;
+    done(
+        stage,
+        &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+        0,
+    )?;
     stage.record(Record {
         fault: "the server of the new db-2 hangs (SIGSTOP) before it is Synced".to_owned(),
         did: "gave up after --timeout with the partition closed and the others untouched; when it went on, `operation resume` finished"
@@ -100,14 +127,30 @@ pub fn drained(stage: &Stage) -> Result<()> {
     let Pair { newest, other } = &stage.images;
     let node = stage.cluster.pod(0)?.node()?.to_owned();
     let lax = serde_json::json!({"spec": {"maxUnavailable": 3}}).to_string();
-    stage.cluster.kubectl(&["patch", "poddisruptionbudget", "db", "--type=merge", "-p", &lax])?;
+    stage.cluster.kubectl(&[
+        "patch",
+        "poddisruptionbudget",
+        "db",
+        "--type=merge",
+        "-p",
+        &lax,
+    ])?;
     let began = Instant::now();
     let written = under_load(stage, || {
         disturbed(stage, 2, &[], 0, || {
-            stage.cluster.kubectl(&["drain", &node, "--pod-selector=app=db", "--ignore-daemonsets", "--delete-emptydir-data"])?;
+            stage.cluster.kubectl(&[
+                "drain",
+                &node,
+                "--pod-selector=app=db",
+                "--ignore-daemonsets",
+                "--delete-emptydir-data",
+            ])?;
             std::thread::sleep(Duration::from_secs(20));
             let now = partition(&set(stage)?);
-            ensure!(now == 2, "the partition is {now}: another one is replaced while db-0 has no node");
+            ensure!(
+                now == 2,
+                "the partition is {now}: another one is replaced while db-0 has no node"
+            );
             stage.cluster.kubectl(&["uncordon", &node]).map(drop)
         })
         .map(drop)
@@ -117,8 +160,19 @@ pub fn drained(stage: &Stage) -> Result<()> {
     whole(stage, &written, 0)?;
     tell(&written);
     let strict = serde_json::json!({"spec": {"maxUnavailable": 1}}).to_string();
-    stage.cluster.kubectl(&["patch", "poddisruptionbudget", "db", "--type=merge", "-p", &strict])?;
-    done(stage, &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT], 0)?;
+    stage.cluster.kubectl(&[
+        "patch",
+        "poddisruptionbudget",
+        "db",
+        "--type=merge",
+        "-p",
+        &strict,
+    ])?;
+    done(
+        stage,
+        &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+        0,
+    )?;
     stage.record(Record {
         fault: "`kubectl drain` of the node of db-0, which no budget holds back, while db-2 is being replaced".to_owned(),
         did: "waited with the partition where it was until the node could be used again, and went on".to_owned(),
@@ -132,10 +186,13 @@ pub fn drained(stage: &Stage) -> Result<()> {
 pub fn outstayed(stage: &Stage) -> Result<()> {
     let grace = |seconds: u32| {
         let patch = serde_json::json!({"spec": {"template": {"spec": {"terminationGracePeriodSeconds": seconds}}}}).to_string();
-        stage.cluster.kubectl(&["patch", "statefulset", "db", "-p", &patch])?;
+        stage
+            .cluster
+            .kubectl(&["patch", "statefulset", "db", "-p", &patch])?;
         until(stage, |set, _| {
             let status = &set["status"];
-            status["observedGeneration"] == set["metadata"]["generation"] && status["currentRevision"] == status["updateRevision"]
+            status["observedGeneration"] == set["metadata"]["generation"]
+                && status["currentRevision"] == status["updateRevision"]
         })?;
         stage.cluster.wait_healthy(SOON * 2).map(drop)
     };
@@ -146,11 +203,17 @@ pub fn outstayed(stage: &Stage) -> Result<()> {
         let mut args = vec!["restart", "db", "--yes", PATIENT];
         loop {
             let args_now = [&args[..], &["-n", &stage.cluster.namespace]].concat();
-            let ended = stage.plugin.run_within(&args_now, Duration::from_secs(400))?;
+            let ended = stage
+                .plugin
+                .run_within(&args_now, Duration::from_secs(400))?;
             if ended.code == Some(0) {
                 return Ok(());
             }
-            ensure!(ended.code == Some(5) && says(&ended, "MDB743") && stops < 3, "{}", told(&ended));
+            ensure!(
+                ended.code == Some(5) && says(&ended, "MDB743") && stops < 3,
+                "{}",
+                told(&ended)
+            );
             stops += 1;
             stage.cluster.look()?;
             args = vec!["operation", "resume", "db", "--yes", PATIENT];
@@ -176,16 +239,33 @@ pub fn image_set_back(stage: &Stage) -> Result<()> {
     let mut took = Duration::ZERO;
     let written = under_load(stage, || {
         let ended = disturbed(stage, 2, &[], 5, || {
-            stage.cluster.kubectl(&["set", "image", "statefulset/db", &format!("{container}={}", newest.image)]).map(drop)
+            stage
+                .cluster
+                .kubectl(&[
+                    "set",
+                    "image",
+                    "statefulset/db",
+                    &format!("{container}={}", newest.image),
+                ])
+                .map(drop)
         })?;
         took = began.elapsed();
-        ensure!(says(&ended, "MDB712") && says(&ended, "nothing was overwritten"), "{}", told(&ended));
+        ensure!(
+            says(&ended, "MDB712") && says(&ended, "nothing was overwritten"),
+            "{}",
+            told(&ended)
+        );
         let now = partition(&set(stage)?);
         ensure!(now >= 1, "the partition is {now}: others would be replaced");
         done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
         // Kubernetes returns db-2 to the image that the set names again: no partition holds that pod back.
         stage.cluster.wait_healthy(SOON * 2)?;
-        done(stage, &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT], 0).map(drop)
+        done(
+            stage,
+            &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+            0,
+        )
+        .map(drop)
     })?;
     are(stage, [newest; 3])?;
     whole(stage, &written, partition(&set(stage)?))?;
@@ -203,11 +283,20 @@ pub fn scaled(stage: &Stage) -> Result<()> {
     let Pair { newest, .. } = &stage.images;
     let began = Instant::now();
     let mut took = Duration::ZERO;
-    let to = |replicas: &str| stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas", replicas]).map(drop);
+    let to = |replicas: &str| {
+        stage
+            .cluster
+            .kubectl(&["scale", "statefulset/db", "--replicas", replicas])
+            .map(drop)
+    };
     let written = under_load(stage, || {
         let ended = disturbed(stage, 2, &[], 5, || to("4"))?;
         took = began.elapsed();
-        ensure!(says(&ended, "MDB712") && says(&ended, "another client scaled db"), "{}", told(&ended));
+        ensure!(
+            says(&ended, "MDB712") && says(&ended, "another client scaled db"),
+            "{}",
+            told(&ended)
+        );
         let four = stage.cluster.with_members(4);
         four.wait_healthy(SOON * 3)?;
         to("3")?;
@@ -221,7 +310,9 @@ pub fn scaled(stage: &Stage) -> Result<()> {
     stage.cluster.kubectl(&["delete", &claim])?;
     stage.record(Record {
         fault: "an autoscaler adds a member while db-2 is being replaced".to_owned(),
-        did: "stopped there with the partition closed; `operation abort` brought the old image back".to_owned(),
+        did:
+            "stopped there with the partition closed; `operation abort` brought the old image back"
+                .to_owned(),
         took: Some(took),
         acknowledged: Some(written.acknowledged.rows()),
     })
@@ -233,14 +324,28 @@ pub fn no_room(stage: &Stage) -> Result<()> {
     let node = stage.cluster.pod(2)?.node()?.to_owned();
     let filled = stage.faults.fill(&node, &stage.cluster.volume(2)?, 0.96)?;
     let before = set(stage)?["metadata"]["generation"].clone();
-    let refused = done(stage, &["upgrade", "db", "--image", &other.image, "--yes", PATIENT], 5)?;
-    ensure!(says(&refused, "MDB734") && says(&refused, "Nothing was changed"), "{}", told(&refused));
-    ensure!(set(stage)?["metadata"]["generation"] == before, "the set was changed");
+    let refused = done(
+        stage,
+        &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
+        5,
+    )?;
+    ensure!(
+        says(&refused, "MDB734") && says(&refused, "Nothing was changed"),
+        "{}",
+        told(&refused)
+    );
+    ensure!(
+        set(stage)?["metadata"]["generation"] == before,
+        "the set was changed"
+    );
     filled.heal()?;
     stage.cluster.wait_healthy(SOON)?;
     are(stage, [newest; 3])?;
     let said = refused.stdout.lines().next().unwrap_or_default().to_owned();
-    stage.said("the volume of db-2 is nearly full, and an upgrade is to begin", &said)
+    stage.said(
+        "the volume of db-2 is nearly full, and an upgrade is to begin",
+        &said,
+    )
 }
 
 /// The node of the pod that is being replaced dies; the pod cannot run elsewhere, because its volume is on that node.

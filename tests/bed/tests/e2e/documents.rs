@@ -62,8 +62,14 @@ const REPLICATION: &[(&str, &[i32])] = &[
     ("failover db", &[5]),
     ("rebuild db-0", &[5]),
     ("rebuild db-2", &[0]),
-    ("sql db --on db-1 --write -e 'SET GLOBAL innodb_max_dirty_pages_pct = 0'", &[0]),
-    ("sql db --on db-1 -e \"SHOW STATUS LIKE 'Innodb_buffer_pool_pages_dirty'\"", &[0]),
+    (
+        "sql db --on db-1 --write -e 'SET GLOBAL innodb_max_dirty_pages_pct = 0'",
+        &[0],
+    ),
+    (
+        "sql db --on db-1 -e \"SHOW STATUS LIKE 'Innodb_buffer_pool_pages_dirty'\"",
+        &[0],
+    ),
     // The template has no new image.
     ("upgrade db --follow --partition 2", &[5]),
 ];
@@ -72,32 +78,69 @@ const REPLICATION: &[(&str, &[i32])] = &[
 const ELSEWHERE: &[(&str, &str)] = &[
     ("stop", "operations::stop_and_start"),
     ("status db --watch", "watch"),
-    ("completion --install", "a unit test: it changes this machine"),
+    (
+        "completion --install",
+        "a unit test: it changes this machine",
+    ),
     ("completion --help", "the snapshots of help"),
     ("galera bootstrap db-1", "recover::chosen_behind"),
-    ("galera bootstrap db-0 --accept-data-loss=db-2:unread:pvc-0d1c5a0e-5f7b-4e7e-9d0a-6b0a3a1f7c11", "recover::chosen_behind"),
-    ("restore db --from pvc/backups/monday --to-time 2026-12-24T14:31:59Z", "backup::to_a_second"),
-    ("backup extract pvc/backups/monday --to shop.sql --to-time 2026-12-24T14:31:59Z -D shop", "backup::to_a_second"),
+    (
+        "galera bootstrap db-0 --accept-data-loss=db-2:unread:pvc-0d1c5a0e-5f7b-4e7e-9d0a-6b0a3a1f7c11",
+        "recover::chosen_behind",
+    ),
+    (
+        "restore db --from pvc/backups/monday --to-time 2026-12-24T14:31:59Z",
+        "backup::to_a_second",
+    ),
+    (
+        "backup extract pvc/backups/monday --to shop.sql --to-time 2026-12-24T14:31:59Z -D shop",
+        "backup::to_a_second",
+    ),
     ("backup list pvc/backups", "backup::to_a_second"),
-    ("restore db --from pvc/backups/monday --method physical", "restore::destroyed"),
-    ("backup errant db-0 --to db-0-errant.sql", "failover::killed"),
+    (
+        "restore db --from pvc/backups/monday --method physical",
+        "restore::destroyed",
+    ),
+    (
+        "backup errant db-0 --to db-0-errant.sql",
+        "failover::killed",
+    ),
     ("sql db --write --file db-0-errant.sql", "failover::killed"),
     ("suspend db", "permissions::roles_of_the_page"),
     ("unsuspend db", "permissions::roles_of_the_page"),
-    ("sql db --on db-1 --write --execute 'SET GLOBAL read_only = OFF'", "switchover::killed"),
+    (
+        "sql db --on db-1 --write --execute 'SET GLOBAL read_only = OFF'",
+        "switchover::killed",
+    ),
 ];
 
 pub fn typed(stage: &Stage) -> Result<()> {
-    let known = GALERA.iter().chain(REPLICATION).map(|(line, _)| *line).chain(ELSEWHERE.iter().map(|(line, _)| *line));
+    let known = GALERA
+        .iter()
+        .chain(REPLICATION)
+        .map(|(line, _)| *line)
+        .chain(ELSEWHERE.iter().map(|(line, _)| *line));
     let known: BTreeSet<&str> = known.collect();
-    let unknown: Vec<String> = shown()?.into_iter().filter(|line| !known.contains(line.as_str())).collect();
-    ensure!(unknown.is_empty(), "no trial runs these commands of the documents: {unknown:#?}");
+    let unknown: Vec<String> = shown()?
+        .into_iter()
+        .filter(|line| !known.contains(line.as_str()))
+        .collect();
+    ensure!(
+        unknown.is_empty(),
+        "no trial runs these commands of the documents: {unknown:#?}"
+    );
 
-    let script = if stage.cluster.shape.kind == Kind::Galera { GALERA } else { REPLICATION };
+    let script = if stage.cluster.shape.kind == Kind::Galera {
+        GALERA
+    } else {
+        REPLICATION
+    };
     let began = Instant::now();
     for (line, exits) in script {
         if let Some(line) = line.strip_prefix("$ ") {
-            stage.cluster.kubectl(&line.split(' ').collect::<Vec<_>>())?;
+            stage
+                .cluster
+                .kubectl(&line.split(' ').collect::<Vec<_>>())?;
             continue;
         }
         type_in(stage, line, exits)?;
@@ -117,19 +160,31 @@ fn type_in(stage: &Stage, line: &str, exits: &[i32]) -> Result<()> {
     let mut args: Vec<String> = words(line);
     for arg in &mut args {
         if arg.ends_with(".sql") {
-            *arg = stage.folder.join(&arg).to_str().context("a path")?.to_owned();
+            *arg = stage
+                .folder
+                .join(&arg)
+                .to_str()
+                .context("a path")?
+                .to_owned();
         } else if arg.starts_with("mariadb:") {
             arg.clone_from(&stage.images.other.image);
         }
     }
     let reads = ["status", "version", "can-stop", "sql", "explain"].contains(&args[0].as_str());
-    let asks =
-        !reads && !line.contains("--dry-run") && !["operation show", "backup "].iter().any(|words| line.starts_with(words));
+    let asks = !reads
+        && !line.contains("--dry-run")
+        && !["operation show", "backup "]
+            .iter()
+            .any(|words| line.starts_with(words));
     let more = [PATIENT, "-n", &stage.cluster.namespace].map(str::to_owned);
     args.extend(more.into_iter().chain(asks.then(|| "--yes".to_owned())));
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let ended = stage.plugin.run_within(&args, LONG)?;
-    ensure!(ended.code.is_some_and(|code| exits.contains(&code)), "kubectl mariadb {line}: {}", told(&ended));
+    ensure!(
+        ended.code.is_some_and(|code| exits.contains(&code)),
+        "kubectl mariadb {line}: {}",
+        told(&ended)
+    );
     Ok(())
 }
 
@@ -138,7 +193,13 @@ pub fn words(line: &str) -> Vec<String> {
     let quote = if line.contains('"') { '"' } else { '\'' };
     let parts = line.split(quote).enumerate();
     parts
-        .flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
+        .flat_map(|(at, part)| {
+            if at % 2 == 1 {
+                vec![part]
+            } else {
+                part.split_whitespace().collect()
+            }
+        })
         .map(str::to_owned)
         .collect()
 }
@@ -146,7 +207,11 @@ pub fn words(line: &str) -> Vec<String> {
 /// The text after `kubectl mariadb` in the README, the runbooks and the pages about operations and installation.
 fn shown() -> Result<BTreeSet<String>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let mut pages = vec![root.join("README.md"), root.join("docs/operations.md"), root.join("docs/install.md")];
+    let mut pages = vec![
+        root.join("README.md"),
+        root.join("docs/operations.md"),
+        root.join("docs/install.md"),
+    ];
     for page in fs::read_dir(root.join("docs/runbooks"))? {
         pages.push(page?.path());
     }
@@ -155,9 +220,17 @@ fn shown() -> Result<BTreeSet<String>> {
         for line in fs::read_to_string(&page)?.lines() {
             for (at, words) in line.match_indices("kubectl mariadb ") {
                 let rest = &line[at + words.len()..];
-                let end = if line[..at].ends_with('`') { rest.find('`') } else { rest.find(" #") };
-                let command = rest[..end.unwrap_or(rest.len())].trim().replace("-n shop ", "");
-                let command = command.replace(" POD", " db-2").replace(" OLD", " mariadb:11.8.6");
+                let end = if line[..at].ends_with('`') {
+                    rest.find('`')
+                } else {
+                    rest.find(" #")
+                };
+                let command = rest[..end.unwrap_or(rest.len())]
+                    .trim()
+                    .replace("-n shop ", "");
+                let command = command
+                    .replace(" POD", " db-2")
+                    .replace(" OLD", " mariadb:11.8.6");
                 if !command.starts_with("explain") {
                     found.insert(command);
                 }

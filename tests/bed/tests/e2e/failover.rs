@@ -44,16 +44,31 @@ struct Promoted {
 impl<'a> Outage<'a> {
     fn begin(stage: &'a Stage) -> Result<Self> {
         let (old, log) = (primary(stage)?, stage.folder.join("acknowledged"));
-        let writers = Writers::steady(&stage.cluster, &Target::Writable, WRITERS, Duration::from_millis(4), &log)?;
+        let writers = Writers::steady(
+            &stage.cluster,
+            &Target::Writable,
+            WRITERS,
+            Duration::from_millis(4),
+            &log,
+        )?;
         thread::sleep(Duration::from_secs(2));
-        Ok(Self { stage, old, replicas: [(old + 1) % 3, (old + 2) % 3], writers })
+        Ok(Self {
+            stage,
+            old,
+            replicas: [(old + 1) % 3, (old + 2) % 3],
+            writers,
+        })
     }
 
     /// Runs the command, and watches the replicas meanwhile.
     fn promote(&self, command: impl FnOnce() -> Result<Ended> + Send) -> Result<Promoted> {
         let cluster = &self.stage.cluster;
         let connect = |ordinal| Ok((ordinal, cluster.connect(&cluster.pod(ordinal)?)?));
-        let mut replicas = self.replicas.into_iter().map(connect).collect::<Result<Vec<_>>>()?;
+        let mut replicas = self
+            .replicas
+            .into_iter()
+            .map(connect)
+            .collect::<Result<Vec<_>>>()?;
         let (began, mut writable) = (Instant::now(), None);
         let ended = thread::scope(|scope| {
             let (command, mut is_over) = (scope.spawn(command), false);
@@ -66,10 +81,17 @@ impl<'a> Outage<'a> {
                     }
                 }
             }
-            command.join().map_err(|_| anyhow!("the command panicked"))?
+            command
+                .join()
+                .map_err(|_| anyhow!("the command panicked"))?
         })?;
-        let (new, after) = writable.with_context(|| format!("no replica became writable: {}", told(&ended)))?;
-        ensure!(says(&ended, &format!("db-{new} is the primary of db.")), "{}", told(&ended));
+        let (new, after) =
+            writable.with_context(|| format!("no replica became writable: {}", told(&ended)))?;
+        ensure!(
+            says(&ended, &format!("db-{new} is the primary of db.")),
+            "{}",
+            told(&ended)
+        );
         Ok(Promoted { new, after, ended })
     }
 
@@ -78,21 +100,49 @@ impl<'a> Outage<'a> {
     fn end(self, fault: &str, promoted: &Promoted) -> Result<usize> {
         let (stage, old, new) = (self.stage, self.old, promoted.new);
         let written = self.writers.stop()?;
-        wait_until("the old primary is back", 3 * SOON, || rows(stage, old).map(drop))?;
+        wait_until("the old primary is back", 3 * SOON, || {
+            rows(stage, old).map(drop)
+        })?;
         let missing = &rows(stage, old)? - &rows(stage, new)?;
         if missing.is_empty() {
-            done(stage, &["switchover", "db", "--to", &format!("db-{new}"), "--yes", PATIENT], 0)?;
+            done(
+                stage,
+                &[
+                    "switchover",
+                    "db",
+                    "--to",
+                    &format!("db-{new}"),
+                    "--yes",
+                    PATIENT,
+                ],
+                0,
+            )?;
         } else {
             let file = saved(stage, old, &promoted.ended)?;
             let sql = fs::read_to_string(stage.folder.join(&file))?;
-            ensure!(inserted(&sql) == missing, "saved: {:?}; missing: {missing:?}", inserted(&sql));
-            done(stage, &["sql", "db", "--write", "--file", &file, PATIENT], 0)?;
+            ensure!(
+                inserted(&sql) == missing,
+                "saved: {:?}; missing: {missing:?}",
+                inserted(&sql)
+            );
+            done(
+                stage,
+                &["sql", "db", "--write", "--file", &file, PATIENT],
+                0,
+            )?;
             without_its_own(stage, old)?;
         }
         led_by(stage, new)?;
         oracle::check(&stage.cluster, &written.acknowledged)?;
-        let did = format!("`failover` promoted a replica; {} rows that only the old primary had were saved", missing.len());
-        eprintln!("         {}: writable after {:.1} s; {did}", stage.trial, promoted.after.as_secs_f32());
+        let did = format!(
+            "`failover` promoted a replica; {} rows that only the old primary had were saved",
+            missing.len()
+        );
+        eprintln!(
+            "         {}: writable after {:.1} s; {did}",
+            stage.trial,
+            promoted.after.as_secs_f32()
+        );
         stage.record(Record {
             fault: fault.to_owned(),
             did,
@@ -105,20 +155,33 @@ impl<'a> Outage<'a> {
     /// A network partition between the primary and its replicas.
     fn partition(&self) -> Result<Vec<Lasting>> {
         let pod = |ordinal| self.stage.cluster.pod(ordinal);
-        self.stage.faults.partition(&[&pod(self.old)?], &[&pod(self.replicas[0])?, &pod(self.replicas[1])?])
+        self.stage.faults.partition(
+            &[&pod(self.old)?],
+            &[&pod(self.replicas[0])?, &pod(self.replicas[1])?],
+        )
     }
 }
 
 /// Writer and id of each row on a server.
 fn rows(stage: &Stage, ordinal: u32) -> Result<BTreeSet<(usize, u64)>> {
-    let tables: Vec<String> = (0..WRITERS).map(|writer| format!("SELECT {writer}, id FROM {DATABASE}.w{writer}")).collect();
-    Ok(stage.cluster.connect(&stage.cluster.pod(ordinal)?)?.query(tables.join(" UNION ALL "))?.into_iter().collect())
+    let tables: Vec<String> = (0..WRITERS)
+        .map(|writer| format!("SELECT {writer}, id FROM {DATABASE}.w{writer}"))
+        .collect();
+    Ok(stage
+        .cluster
+        .connect(&stage.cluster.pod(ordinal)?)?
+        .query(tables.join(" UNION ALL "))?
+        .into_iter()
+        .collect())
 }
 
 /// The same of the rows in the output of `mariadb-binlog --verbose`.
 fn inserted(sql: &str) -> BTreeSet<(usize, u64)> {
     let row = |line: &str| {
-        let (id, writer) = line.strip_prefix("###   @2='row ")?.strip_suffix('\'')?.split_once(" of writer ")?;
+        let (id, writer) = line
+            .strip_prefix("###   @2='row ")?
+            .strip_suffix('\'')?
+            .split_once(" of writer ")?;
         Some((writer.parse().ok()?, id.parse().ok()?))
     };
     sql.lines().filter_map(row).collect()
@@ -128,10 +191,18 @@ fn inserted(sql: &str) -> BTreeSet<(usize, u64)> {
 fn saved(stage: &Stage, old: u32, failover: &Ended) -> Result<String> {
     let (pod, later) = (format!("db-{old}"), format!("db-{old}-errant.sql"));
     let file = if says(failover, &format!("{pod} does not run")) {
-        done(stage, &["backup", "errant", &pod, "--to", &later, PATIENT], 0)?;
+        done(
+            stage,
+            &["backup", "errant", &pod, "--to", &later, PATIENT],
+            0,
+        )?;
         &later
     } else {
-        failover.stdout.split_whitespace().find(|word| word.ends_with(".sql")).with_context(|| told(failover))?
+        failover
+            .stdout
+            .split_whitespace()
+            .find(|word| word.ends_with(".sql"))
+            .with_context(|| told(failover))?
     };
     Ok(file.to_owned())
 }
@@ -139,17 +210,23 @@ fn saved(stage: &Stage, old: u32, failover: &Ended) -> Result<String> {
 /// The server of the primary hangs: its pod is replaced, and becomes a replica.
 pub fn hung(stage: &Stage) -> Result<()> {
     let outage = Outage::begin(stage)?;
-    let paused = stage.faults.pause(&stage.cluster.pod(outage.old)?, "mariadbd")?;
+    let paused = stage
+        .faults
+        .pause(&stage.cluster.pod(outage.old)?, "mariadbd")?;
     let promoted = outage.promote(|| by_the_page(stage, FAILOVER))?;
     drop(paused);
-    outage.end("the primary hangs (SIGSTOP)", &promoted).map(drop)
+    outage
+        .end("the primary hangs (SIGSTOP)", &promoted)
+        .map(drop)
 }
 
 /// The server is killed with transactions that no replica has, and crash-loops until its redo log is put back.
 pub fn killed(stage: &Stage) -> Result<()> {
     let outage = Outage::begin(stage)?;
     let pod = stage.cluster.pod(outage.old)?;
-    let volume = stage.faults.on_node(pod.node()?, &stage.cluster.volume(outage.old)?)?;
+    let volume = stage
+        .faults
+        .on_node(pod.node()?, &stage.cluster.volume(outage.old)?)?;
     for replica in outage.replicas {
         stage.cluster.sql(replica, "STOP SLAVE IO_THREAD")?;
     }
@@ -158,7 +235,10 @@ pub fn killed(stage: &Stage) -> Result<()> {
     stage.faults.kill_server(&pod)?;
     let promoted = outage.promote(|| done(stage, FAILOVER, 0))?;
     fs::rename(volume.join("redo"), volume.join("ib_logfile0"))?;
-    ensure!(outage.end("the primary is killed, and crash-loops", &promoted)? > 0, "the fault lost nothing");
+    ensure!(
+        outage.end("the primary is killed, and crash-loops", &promoted)? > 0,
+        "the fault lost nothing"
+    );
     Ok(())
 }
 
@@ -171,12 +251,23 @@ pub fn deleted(stage: &Stage) -> Result<()> {
     // No other pod may be created in this namespace.
     cluster.kubectl(&["create", "quota", "full", "--hard=pods=2"])?;
     cluster.kubectl(&["delete", "pod", &pod.name])?;
-    let refused = done(stage, &[FAILOVER, &["--to", &format!("db-{behind}"), PATIENT]].concat(), 5)?;
-    ensure!(says(&refused, "MDB799") && says(&refused, &format!("db-{best} has received 0-")), "{}", told(&refused));
+    let refused = done(
+        stage,
+        &[FAILOVER, &["--to", &format!("db-{behind}"), PATIENT]].concat(),
+        5,
+    )?;
+    ensure!(
+        says(&refused, "MDB799") && says(&refused, &format!("db-{best} has received 0-")),
+        "{}",
+        told(&refused)
+    );
     let promoted = outage.promote(|| done(stage, FAILOVER, 0))?;
     ensure!(promoted.new == best, "{}", told(&promoted.ended));
     cluster.kubectl(&["delete", "quota", "full"])?;
-    let lost = outage.end("the pod of the primary is deleted, and the best replica has not applied its relay log", &promoted)?;
+    let lost = outage.end(
+        "the pod of the primary is deleted, and the best replica has not applied its relay log",
+        &promoted,
+    )?;
     // A shutdown does not wait until the last commits are sent; the relay log had hundreds.
     ensure!(lost <= 4 * WRITERS, "{lost} rows were lost");
     Ok(())
@@ -196,35 +287,60 @@ pub fn backlog(stage: &Stage) -> Result<()> {
     let old = outage.old;
     let promoted = thread::scope(|scope| {
         scope.spawn(move || {
-            wait_until("the old primary is back", SOON, || rows(stage, old).map(drop)).ok();
+            wait_until("the old primary is back", SOON, || {
+                rows(stage, old).map(drop)
+            })
+            .ok();
             thread::sleep(Duration::from_secs(5));
             drop(locks);
         });
         outage.promote(|| done(stage, FAILOVER, 0))
     })?;
     drop(paused);
-    let lost = outage.end("the primary hangs, and is back before a replica has applied its relay log", &promoted)?;
-    ensure!(lost == 0, "{lost} rows were lost: {}", told(&promoted.ended));
+    let lost = outage.end(
+        "the primary hangs, and is back before a replica has applied its relay log",
+        &promoted,
+    )?;
+    ensure!(
+        lost == 0,
+        "{lost} rows were lost: {}",
+        told(&promoted.ended)
+    );
     Ok(())
 }
 
 /// The primary serves clients, but its replicas cannot reach it.
 pub fn partitioned(stage: &Stage) -> Result<()> {
     let uptime = "SELECT VARIABLE_VALUE > 60 FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'";
-    let has_run = || Ok(ensure!(stage.cluster.sql(primary(stage)?, uptime)? == "1", "it has just started"));
-    wait_until("a restart of the primary cannot be the reason", 2 * SOON, has_run)?;
+    let has_run = || {
+        Ok(ensure!(
+            stage.cluster.sql(primary(stage)?, uptime)? == "1",
+            "it has just started"
+        ))
+    };
+    wait_until(
+        "a restart of the primary cannot be the reason",
+        2 * SOON,
+        has_run,
+    )?;
     let outage = Outage::begin(stage)?;
     let partition = outage.partition()?;
     let mut accept = String::new();
     wait_until("the replicas notice it", SOON, || {
         let refused = done(stage, &[FAILOVER, &[PATIENT]].concat(), 5)?;
-        let flag = refused.stdout.split_whitespace().find(|word| word.starts_with("--accept-data-loss="));
+        let flag = refused
+            .stdout
+            .split_whitespace()
+            .find(|word| word.starts_with("--accept-data-loss="));
         accept = flag.with_context(|| told(&refused))?.to_owned();
         Ok(())
     })?;
     let promoted = outage.promote(|| done(stage, &[FAILOVER, &[&accept]].concat(), 0))?;
     partition.into_iter().try_for_each(Lasting::heal)?;
-    ensure!(outage.end("the primary is partitioned from its replicas", &promoted)? > 0, "the fault lost nothing");
+    ensure!(
+        outage.end("the primary is partitioned from its replicas", &promoted)? > 0,
+        "the fault lost nothing"
+    );
     Ok(())
 }
 
@@ -235,13 +351,30 @@ pub fn node_off(stage: &Stage) -> Result<()> {
     let node = stage.cluster.pod(outage.old)?.node()?.to_owned();
     let off = stage.faults.power_off(&node)?;
     let refused = done(stage, FAILOVER, 5)?;
-    ensure!(says(&refused, "MDB798") && says(&refused, OUT_OF_SERVICE), "{}", told(&refused));
-    let next = if says(&refused, "operation resume db") { &["operation", "resume", "db", "--yes"] } else { FAILOVER };
-    stage.cluster.kubectl(&["taint", "node", &node, OUT_OF_SERVICE])?;
+    ensure!(
+        says(&refused, "MDB798") && says(&refused, OUT_OF_SERVICE),
+        "{}",
+        told(&refused)
+    );
+    let next = if says(&refused, "operation resume db") {
+        &["operation", "resume", "db", "--yes"]
+    } else {
+        FAILOVER
+    };
+    stage
+        .cluster
+        .kubectl(&["taint", "node", &node, OUT_OF_SERVICE])?;
     let promoted = outage.promote(|| done(stage, next, 0));
-    stage.cluster.kubectl(&["taint", "node", &node, "node.kubernetes.io/out-of-service-"])?;
+    stage
+        .cluster
+        .kubectl(&["taint", "node", &node, "node.kubernetes.io/out-of-service-"])?;
     off.heal()?;
-    outage.end("the node of the primary is off, and marked as out of service", &promoted?).map(drop)
+    outage
+        .end(
+            "the node of the primary is off, and marked as out of service",
+            &promoted?,
+        )
+        .map(drop)
 }
 
 /// Of two servers the primary hangs. When it is back, it has transactions of its own and no replication account: it gets a copy of the new
@@ -251,15 +384,27 @@ pub fn of_two(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     let datadir = cluster.shape.layout().datadir;
     cluster.sql(0, "CREATE OR REPLACE TABLE trial.two (id INT PRIMARY KEY)")?;
-    wait_until("the replica has the table", SOON, || cluster.sql(1, "SELECT COUNT(*) FROM trial.two").map(drop))?;
+    wait_until("the replica has the table", SOON, || {
+        cluster.sql(1, "SELECT COUNT(*) FROM trial.two").map(drop)
+    })?;
     let paused = stage.faults.pause(&cluster.pod(0)?, "mariadbd")?;
     done(stage, &["failover", "db", "--yes", "--pod-timeout=3s"], 0)?;
     drop(paused);
-    wait_until("db-0 is back", SOON, || cluster.sql(0, "SELECT 1").map(drop))?;
-    for statement in ["STOP SLAVE", "RESET SLAVE ALL", "INSERT INTO trial.two VALUES (1)"] {
+    wait_until("db-0 is back", SOON, || {
+        cluster.sql(0, "SELECT 1").map(drop)
+    })?;
+    for statement in [
+        "STOP SLAVE",
+        "RESET SLAVE ALL",
+        "INSERT INTO trial.two VALUES (1)",
+    ] {
         cluster.sql(0, statement)?;
     }
-    cluster.exec(1, &format!("printf '\\n# of db-1\\n' >>{datadir}/{PROBES}"), "")?;
+    cluster.exec(
+        1,
+        &format!("printf '\\n# of db-1\\n' >>{datadir}/{PROBES}"),
+        "",
+    )?;
     let began = Instant::now();
     without_its_own(stage, 0)?;
     let took = began.elapsed();
@@ -272,8 +417,10 @@ pub fn of_two(stage: &Stage) -> Result<()> {
     let probes = cluster.exec(0, &format!("cat {datadir}/{PROBES}"), "")?;
     ensure!(probes.stdout.contains("# of db-1"), "{probes:?}");
     stage.record(Record {
-        fault: "of two servers the primary hangs, and comes back with transactions of its own".to_owned(),
-        did: "`failover` promoted the other one, and `rebuild` made the old one its replica".to_owned(),
+        fault: "of two servers the primary hangs, and comes back with transactions of its own"
+            .to_owned(),
+        did: "`failover` promoted the other one, and `rebuild` made the old one its replica"
+            .to_owned(),
         took: Some(took),
         acknowledged: None,
     })

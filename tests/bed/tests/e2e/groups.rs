@@ -61,7 +61,11 @@ pub fn select(mut catalogue: Vec<Group>, filters: &[String], arguments: &Argumen
     for group in &mut catalogue {
         group.scenarios.retain(|scenario| {
             let meets = |filter: &String| {
-                if arguments.exact { scenario.name == *filter } else { scenario.name.contains(filter.as_str()) }
+                if arguments.exact {
+                    scenario.name == *filter
+                } else {
+                    scenario.name.contains(filter.as_str())
+                }
             };
             (filters.is_empty() || filters.iter().any(meets)) && !arguments.skip.iter().any(meets)
         });
@@ -73,7 +77,9 @@ pub fn select(mut catalogue: Vec<Group>, filters: &[String], arguments: &Argumen
 /// Prints the names of all trials.
 pub fn list(catalogue: Vec<Group>, arguments: &Arguments) -> ExitCode {
     let scenarios = catalogue.into_iter().flat_map(|group| group.scenarios);
-    let trials = scenarios.map(|scenario| Trial::test(scenario.name, || Ok(()))).collect();
+    let trials = scenarios
+        .map(|scenario| Trial::test(scenario.name, || Ok(())))
+        .collect();
     libtest_mimic::run(arguments, trials).exit_code()
 }
 
@@ -109,11 +115,19 @@ fn begin(catalogue: Vec<Group>) -> (Vec<Trial>, VecDeque<Work>) {
         let mut scenarios = Vec::new();
         for scenario in group.scenarios {
             let (tell, outcome): (Sender<Outcome>, Receiver<Outcome>) = channel();
-            let wait = move || outcome.recv().unwrap_or_else(|_| Err("the runner of this group died".into()));
+            let wait = move || {
+                outcome
+                    .recv()
+                    .unwrap_or_else(|_| Err("the runner of this group died".into()))
+            };
             trials.push(Trial::ignorable_test(scenario.name.clone(), wait));
             scenarios.push((scenario, tell));
         }
-        queue.push_back(Work { shape: group.shape, alone: group.alone, scenarios });
+        queue.push_back(Work {
+            shape: group.shape,
+            alone: group.alone,
+            scenarios,
+        });
     }
     (trials, queue)
 }
@@ -130,11 +144,16 @@ impl Work {
         for (scenario, tell) in &self.scenarios {
             let began = Instant::now();
             if run.until.is_some_and(|until| began > until) {
-                tell.send(Ok(Completion::ignored_with("the time was up"))).ok();
+                tell.send(Ok(Completion::ignored_with("the time was up")))
+                    .ok();
                 continue;
             }
             let outcome = self.trial(run, &mut cluster, scenario);
-            eprintln!("{:>6.1} s  {}", began.elapsed().as_secs_f32(), scenario.name);
+            eprintln!(
+                "{:>6.1} s  {}",
+                began.elapsed().as_secs_f32(),
+                scenario.name
+            );
             if let Some(why) = outcome.as_ref().err().and_then(Failed::message) {
                 // The summary comes when everything has run, which may be hours later.
                 eprintln!("{why}");
@@ -159,21 +178,46 @@ impl Work {
         if outcome.is_err() || scenario.spoils {
             end(cluster);
         }
-        outcome
-            .map(|()| Completion::Completed)
-            .map_err(|why| format!("{why:#}\nlogs of its pods and of every component: {}", folder.display()).into())
+        outcome.map(|()| Completion::Completed).map_err(|why| {
+            format!(
+                "{why:#}\nlogs of its pods and of every component: {}",
+                folder.display()
+            )
+            .into()
+        })
     }
 
-    fn play(&self, run: &Run, cluster: &mut Option<Cluster>, scenario: &Scenario, folder: &Path) -> Result<()> {
+    fn play(
+        &self,
+        run: &Run,
+        cluster: &mut Option<Cluster>,
+        scenario: &Scenario,
+        folder: &Path,
+    ) -> Result<()> {
         let bed = &run.bed;
         self.fit(bed, cluster)?;
         let cluster = cluster.clone().context("a cluster was started")?;
         let (trial, root) = (scenario.name.clone(), bed.layout().root().to_owned());
-        let (plugin, faults, folder) = (run.plugin.in_folder(folder), Faults::of(bed), folder.to_owned());
+        let (plugin, faults, folder) = (
+            run.plugin.in_folder(folder),
+            Faults::of(bed),
+            folder.to_owned(),
+        );
         let images = images::pair(&self.shape.version.to_string())?;
-        let stage = Stage { trial, root, cluster, images, plugin, faults, folder };
+        let stage = Stage {
+            trial,
+            root,
+            cluster,
+            images,
+            plugin,
+            faults,
+            folder,
+        };
         catch_unwind(AssertUnwindSafe(|| (scenario.body)(&stage))).unwrap_or_else(|panic| {
-            let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
+            let text = panic
+                .downcast_ref::<String>()
+                .map(String::as_str)
+                .or_else(|| panic.downcast_ref::<&str>().copied());
             Err(anyhow!("{}", text.unwrap_or("the scenario panicked")))
         })
     }
@@ -181,14 +225,21 @@ impl Work {
     /// Provides a healthy cluster: the existing one, or a new one.
     fn fit(&self, bed: &Bed, cluster: &mut Option<Cluster>) -> Result<()> {
         if let Some(there) = cluster {
-            there.wait_healthy(RECOVERY).context("the cluster did not recover from the scenario before")?;
+            there
+                .wait_healthy(RECOVERY)
+                .context("the cluster did not recover from the scenario before")?;
         } else {
             let new = cluster.insert(Cluster::create(bed, self.shape.clone())?);
             if let Err(why) = new.settle(START) {
                 // The scheduler may have put the two volumes of a pod on two nodes: such a pod can never start.
-                eprintln!("{} does not start, and another one is made: {why:#}", new.namespace);
+                eprintln!(
+                    "{} does not start, and another one is made: {why:#}",
+                    new.namespace
+                );
                 end(cluster);
-                cluster.insert(Cluster::create(bed, self.shape.clone())?).settle(START)?;
+                cluster
+                    .insert(Cluster::create(bed, self.shape.clone())?)
+                    .settle(START)?;
             }
         }
         Ok(())

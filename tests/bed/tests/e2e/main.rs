@@ -79,36 +79,63 @@ fn main() -> ExitCode {
 
 fn run() -> Result<ExitCode> {
     let options = options(std::env::args())?;
-    let mut catalogue = groups::select(catalogue::catalogue(options.all), &options.filters, &options.harness);
+    let mut catalogue = groups::select(
+        catalogue::catalogue(options.all),
+        &options.filters,
+        &options.harness,
+    );
     if options.harness.list {
         return Ok(groups::list(catalogue, &options.harness));
     }
     // Groups that need the bed to themselves come last among equals, so that fewer groups wait for them.
     catalogue.sort_by_key(|group| group.alone);
-    let passed = options.all.then(|| Passed::open(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."))).transpose()?;
+    let passed = options
+        .all
+        .then(|| Passed::open(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")))
+        .transpose()?;
     let catalogue = match &passed {
         // With a filter, trials run again even if they have passed.
         Some(passed) if options.filters.is_empty() => not_passed(catalogue, passed, options.fresh)?,
         _ => catalogue,
     };
     let bed = Bed::open(&std::env::var("BED").unwrap_or_else(|_| "bed".to_owned()))?;
-    if catalogue.iter().any(|group| group.shape.source == Source::Operator) {
+    if catalogue
+        .iter()
+        .any(|group| group.shape.source == Source::Operator)
+    {
         // Before any trial, so that the build slows none down; and outside the bed's network, where the module proxy can be reached.
         bed::operator::install(&bed, &Progress::new())?;
     }
-    if catalogue.iter().flat_map(|group| &group.scenarios).any(|scenario| scenario.name.contains("bucket")) {
+    if catalogue
+        .iter()
+        .flat_map(|group| &group.scenarios)
+        .any(|scenario| scenario.name.contains("bucket"))
+    {
         // Without it only that trial fails, and says why.
         let _ = bed::components::minio(&bed::cache::Cache::open()?, &Progress::new());
     }
-    bed.enter_network().context("the tests need a running bed: `cargo bed up`")?;
+    bed.enter_network()
+        .context("the tests need a running bed: `cargo bed up`")?;
     let Some(_alone) = Ledger::at(bed.layout().root()).claim()? else {
         bail!("another test run uses this bed; wait for it, or bring up a second bed with --name");
     };
-    Faults::of(&bed).undo_all().context("a fault of an earlier run cannot be undone")?;
+    Faults::of(&bed)
+        .undo_all()
+        .context("a fault of an earlier run cannot be undone")?;
     delete_leftovers(&bed)?;
     let plugin = Plugin::of(&bed)?;
     let until = options.within.map(|limit| Instant::now() + limit);
-    Ok(groups::run(Run { bed, plugin, passed, until }, catalogue, options.clusters, options.harness))
+    Ok(groups::run(
+        Run {
+            bed,
+            plugin,
+            passed,
+            until,
+        },
+        catalogue,
+        options.clusters,
+        options.harness,
+    ))
 }
 
 /// The trials that have not passed with these sources, in the order of [`Standing`].
@@ -118,14 +145,22 @@ fn not_passed(mut catalogue: Vec<Group>, passed: &Passed, fresh: bool) -> Result
     }
     let standings = passed.standings()?;
     let standing = |scenario: &Scenario| standings.get(&scenario.name).copied().unwrap_or_default();
-    let all: Vec<Standing> = catalogue.iter().flat_map(|group| &group.scenarios).map(standing).collect();
+    let all: Vec<Standing> = catalogue
+        .iter()
+        .flat_map(|group| &group.scenarios)
+        .map(standing)
+        .collect();
     let count = |wanted| all.iter().filter(|standing| **standing == wanted).count();
     let (present, open) = (count(Standing::Present), count(Standing::Open));
     let (all, earlier) = (all.len(), all.len() - present - open);
     eprintln!(
         "Of {all} trials, {present} have passed with these sources, {earlier} with earlier ones, and {open} have not passed."
     );
-    catalogue.iter_mut().for_each(|group| group.scenarios.retain(|scenario| standing(scenario) != Standing::Present));
+    catalogue.iter_mut().for_each(|group| {
+        group
+            .scenarios
+            .retain(|scenario| standing(scenario) != Standing::Present)
+    });
     catalogue.retain(|group| !group.scenarios.is_empty());
     catalogue.sort_by_key(|group| group.scenarios.iter().map(standing).min());
     Ok(catalogue)
@@ -133,20 +168,30 @@ fn not_passed(mut catalogue: Vec<Group>, passed: &Passed, fresh: bool) -> Result
 
 fn options(mut args: impl Iterator<Item = String>) -> Result<Options> {
     let mut rest: Vec<_> = args.next().into_iter().collect();
-    let (mut all, mut fresh, mut within, mut clusters, mut filters) = (false, false, None, CLUSTERS, Vec::new());
+    let (mut all, mut fresh, mut within, mut clusters, mut filters) =
+        (false, false, None, CLUSTERS, Vec::new());
     while let Some(arg) = args.next() {
         match arg.as_str() {
             "--all" => all = true,
             "--fresh" => fresh = true,
             "--within" => {
-                let limit = args.next().context("--within needs a duration, such as 40m")?;
-                let parsed: SignedDuration =
-                    limit.parse().with_context(|| format!("--within needs a duration, not {limit:?}"))?;
-                within = Some(parsed.try_into().context("--within needs a duration that is not negative")?);
+                let limit = args
+                    .next()
+                    .context("--within needs a duration, such as 40m")?;
+                let parsed: SignedDuration = limit
+                    .parse()
+                    .with_context(|| format!("--within needs a duration, not {limit:?}"))?;
+                within = Some(
+                    parsed
+                        .try_into()
+                        .context("--within needs a duration that is not negative")?,
+                );
             }
             "--clusters" => {
                 let count = args.next().context("--clusters needs a number")?;
-                clusters = count.parse().with_context(|| format!("--clusters needs a number, not {count:?}"))?;
+                clusters = count
+                    .parse()
+                    .with_context(|| format!("--clusters needs a number, not {count:?}"))?;
             }
             "--skip" | "--color" | "--format" | "--logfile" | "--test-threads" => {
                 rest.push(arg);
@@ -156,5 +201,12 @@ fn options(mut args: impl Iterator<Item = String>) -> Result<Options> {
             _ => filters.push(arg),
         }
     }
-    Ok(Options { all, fresh, within, clusters: clusters.max(1), filters, harness: Arguments::from_iter(rest) })
+    Ok(Options {
+        all,
+        fresh,
+        within,
+        clusters: clusters.max(1),
+        filters,
+        harness: Arguments::from_iter(rest),
+    })
 }

@@ -29,7 +29,9 @@ struct Form {
 
 /// Runs every operation on one set.
 pub fn keep_every_row(stage: &Stage) -> Result<()> {
-    let Source::Mix(mix) = stage.cluster.shape.source else { bail!("this shape has no habits") };
+    let Source::Mix(mix) = stage.cluster.shape.source else {
+        bail!("this shape has no habits")
+    };
     let (kind, members) = (stage.cluster.shape.kind, stage.cluster.shape.members);
     eprintln!("         {kind:?} of {members}: {mix}");
     let (more, as_many) = ((members + 1).to_string(), members.to_string());
@@ -48,19 +50,50 @@ pub fn keep_every_row(stage: &Stage) -> Result<()> {
     if kind == Kind::Galera && !mix.loses_data() {
         said.push(recovered(stage, mix)?);
     }
-    stage.said(&format!("none: every operation on a set with habits ({mix})"), &said.join("; "))
+    stage.said(
+        &format!("none: every operation on a set with habits ({mix})"),
+        &said.join("; "),
+    )
 }
 
 /// A snapshot replaces the files of a set from which a table was dropped.
 pub fn restored(stage: &Stage) -> Result<()> {
-    let Source::Mix(mix) = stage.cluster.shape.source else { bail!("this shape has no habits") };
-    eprintln!("         {:?} of {}: {mix}", stage.cluster.shape.kind, stage.cluster.shape.members);
+    let Source::Mix(mix) = stage.cluster.shape.source else {
+        bail!("this shape has no habits")
+    };
+    eprintln!(
+        "         {:?} of {}: {mix}",
+        stage.cluster.shape.kind, stage.cluster.shape.members
+    );
     let (acknowledged, before) = (write(stage)?, form(stage)?);
     let has_claims = !matches!(mix.data, Data::InPod | Data::OnNode);
-    done(stage, &["backup", "create", "db", "--to", "volumesnapshot/monday", PATIENT], if has_claims { 0 } else { 5 })?;
+    done(
+        stage,
+        &[
+            "backup",
+            "create",
+            "db",
+            "--to",
+            "volumesnapshot/monday",
+            PATIENT,
+        ],
+        if has_claims { 0 } else { 5 },
+    )?;
     if has_claims {
         stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
-        let restore = |method| run(stage, &["restore", "db", "--method", method, "--from", "volumesnapshot/monday"]);
+        let restore = |method| {
+            run(
+                stage,
+                &[
+                    "restore",
+                    "db",
+                    "--method",
+                    method,
+                    "--from",
+                    "volumesnapshot/monday",
+                ],
+            )
+        };
         let mut ended = restore("physical")?;
         // Such a Galera cluster cannot be bootstrapped.
         if mix.program == Program::OwnDefaults && ended.stdout.contains("MDB764") {
@@ -76,35 +109,67 @@ fn play(stage: &Stage, mix: Mix, args: &[&str]) -> Result<String> {
     let acknowledged = write(stage)?;
     let before = form(stage)?;
     let ended = run(stage, args)?;
-    let name = args.iter().filter(|arg| !arg.contains('/') && **arg != "db").copied().collect::<Vec<_>>().join(" ");
-    eprintln!("         {name}: exit {:?}: {}", ended.code, first_line(&ended));
+    let name = args
+        .iter()
+        .filter(|arg| !arg.contains('/') && **arg != "db")
+        .copied()
+        .collect::<Vec<_>>()
+        .join(" ");
+    eprintln!(
+        "         {name}: exit {:?}: {}",
+        ended.code,
+        first_line(&ended)
+    );
     let context = || format!("{args:?} on {mix}: {}", told(&ended));
     match ended.code {
         Some(0) if args[0] == "stop" => {
             ensure!(form(stage)?.pods.is_empty(), "pods are left: {}", context());
             // The rows are checked when the cluster runs again.
             let started = run(stage, &["start", "db"])?;
-            ensure!(started.code == Some(0), "it does not start again: {}", told(&started));
+            ensure!(
+                started.code == Some(0),
+                "it does not start again: {}",
+                told(&started)
+            );
             holds(stage, &before, &acknowledged).with_context(context)?;
         }
         Some(0) => {
             let after = form(stage)?;
-            let expected = Form { replicas: after.replicas.clone(), pods: after.pods.clone(), ..before };
+            let expected = Form {
+                replicas: after.replicas.clone(),
+                pods: after.pods.clone(),
+                ..before
+            };
             holds(stage, &expected, &acknowledged).with_context(context)?;
         }
         Some(5) if !is_unfinished(stage)? => {
             ensure!(
-                mix.may_refuse(stage.cluster.shape.kind, stage.cluster.shape.members, args[0]),
+                mix.may_refuse(
+                    stage.cluster.shape.kind,
+                    stage.cluster.shape.members,
+                    args[0]
+                ),
                 "an ordinary set is refused: {}",
                 context()
             );
-            ensure!(form(stage)? == before, "it was refused, and something has changed: {}", context());
+            ensure!(
+                form(stage)? == before,
+                "it was refused, and something has changed: {}",
+                context()
+            );
             holds(stage, &before, &acknowledged).with_context(context)?;
         }
         _ => {
-            ensure!(mix.program == Program::Deaf, "it did not come to an end: {}", context());
+            ensure!(
+                mix.program == Program::Deaf,
+                "it did not come to an end: {}",
+                context()
+            );
             led_on(stage).with_context(context)?;
-            let expected = Form { pods: form(stage)?.pods, ..before };
+            let expected = Form {
+                pods: form(stage)?.pods,
+                ..before
+            };
             holds(stage, &expected, &acknowledged).with_context(context)?;
         }
     }
@@ -118,26 +183,50 @@ fn recovered(stage: &Stage, mix: Mix) -> Result<String> {
     let members = stage.cluster.shape.members.to_string();
     // A left-over volume with an unknown position would count as that of a member: the user deletes it.
     let left = format!("{}-db-{members}", stage.cluster.shape.layout().claim);
-    stage.cluster.kubectl(&["delete", "pvc", &left, "--ignore-not-found"])?;
+    stage
+        .cluster
+        .kubectl(&["delete", "pvc", &left, "--ignore-not-found"])?;
     // Scaled to 0 by hand: the plugin has not recorded which member stopped last.
-    stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=0"])?;
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset/db", "--replicas=0"])?;
     bed::testing::run::wait_until("no pod is left", LIMIT, || {
         ensure!(form(stage)?.pods.is_empty(), "pods are left");
         Ok(())
     })?;
     let ended = run(stage, &["galera", "recover", "db", "--replicas", &members])?;
-    eprintln!("         galera recover: exit {:?}: {}", ended.code, first_line(&ended));
-    if ended.code == Some(5) && mix.may_refuse(Kind::Galera, stage.cluster.shape.members, "recover") {
-        ensure!(!is_unfinished(stage)?, "refused, and an unfinished operation is left: {}", told(&ended));
+    eprintln!(
+        "         galera recover: exit {:?}: {}",
+        ended.code,
+        first_line(&ended)
+    );
+    if ended.code == Some(5) && mix.may_refuse(Kind::Galera, stage.cluster.shape.members, "recover")
+    {
+        ensure!(
+            !is_unfinished(stage)?,
+            "refused, and an unfinished operation is left: {}",
+            told(&ended)
+        );
         return Ok("`galera recover`: exit 5".to_owned());
     }
-    ensure!(ended.code == Some(0), "it is not recovered: {mix}: {}", told(&ended));
+    ensure!(
+        ended.code == Some(0),
+        "it is not recovered: {mix}: {}",
+        told(&ended)
+    );
     holds(stage, &before, &acknowledged)?;
     Ok("`galera recover`: exit 0".to_owned())
 }
 
 fn run(stage: &Stage, args: &[&str]) -> Result<Ended> {
-    stage.plugin.run_within(&[args, &["-n", &stage.cluster.namespace, "--yes", "--pod-timeout=15s"]].concat(), LIMIT)
+    stage.plugin.run_within(
+        &[
+            args,
+            &["-n", &stage.cluster.namespace, "--yes", "--pod-timeout=15s"],
+        ]
+        .concat(),
+        LIMIT,
+    )
 }
 
 /// Aborts the operation or, where that is no longer possible, resumes it.
@@ -145,17 +234,32 @@ fn led_on(stage: &Stage) -> Result<()> {
     let back = run(stage, &["operation", "abort", "db"])?;
     if back.code != Some(0) {
         let on = run(stage, &["operation", "resume", "db"])?;
-        ensure!(on.code == Some(0), "neither abort nor resume succeeds: {}\n{}", told(&back), told(&on));
+        ensure!(
+            on.code == Some(0),
+            "neither abort nor resume succeeds: {}\n{}",
+            told(&back),
+            told(&on)
+        );
     }
     ensure!(!is_unfinished(stage)?, "it is locked");
     Ok(())
 }
 
 fn is_unfinished(stage: &Stage) -> Result<bool> {
-    let journals =
-        stage.cluster.kubectl(&["get", "configmaps", "-l", "app.kubernetes.io/managed-by=kubectl-mariadb", "-o", "json"])?;
+    let journals = stage.cluster.kubectl(&[
+        "get",
+        "configmaps",
+        "-l",
+        "app.kubernetes.io/managed-by=kubectl-mariadb",
+        "-o",
+        "json",
+    ])?;
     let journals: Value = serde_json::from_str(&journals)?;
-    Ok(journals["items"].as_array().into_iter().flatten().any(|journal| !journal["data"]["current"].is_null()))
+    Ok(journals["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|journal| !journal["data"]["current"].is_null()))
 }
 
 /// The cluster is healthy, with every row, and the set is the same.
@@ -165,9 +269,22 @@ fn holds(stage: &Stage, before: &Form, acknowledged: &Acknowledged) -> Result<()
     let cluster = stage.cluster.with_members(members);
     cluster.wait_healthy(SOON)?;
     oracle::check(&cluster, acknowledged)?;
-    ensure!(now.spec == before.spec, "the set is another one:\n{}\n{}", before.spec, now.spec);
-    ensure!(now.replicas == before.replicas, "{} replicas instead of {}", now.replicas, before.replicas);
-    let left = stage.cluster.kubectl(&["get", "jobs", "-l", "kubectl-mariadb/helper", "-o", "name"])?;
+    ensure!(
+        now.spec == before.spec,
+        "the set is another one:\n{}\n{}",
+        before.spec,
+        now.spec
+    );
+    ensure!(
+        now.replicas == before.replicas,
+        "{} replicas instead of {}",
+        now.replicas,
+        before.replicas
+    );
+    let left =
+        stage
+            .cluster
+            .kubectl(&["get", "jobs", "-l", "kubectl-mariadb/helper", "-o", "name"])?;
     ensure!(left.trim().is_empty(), "left: {left}");
     Ok(())
 }
@@ -177,15 +294,31 @@ fn form(stage: &Stage) -> Result<Form> {
     let mut spec = set["spec"].clone();
     let replicas = spec["replicas"].take();
     // `upgrade` changes the server's image, also in other containers that use it.
-    for one in spec["template"]["spec"]["containers"].as_array_mut().into_iter().flatten() {
-        if one["image"].as_str().is_some_and(|image| image.starts_with("bed.local/mariadb:")) {
+    for one in spec["template"]["spec"]["containers"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+    {
+        if one["image"]
+            .as_str()
+            .is_some_and(|image| image.starts_with("bed.local/mariadb:"))
+        {
             one["image"] = json!("");
         }
     }
     spec["updateStrategy"]["rollingUpdate"] = json!(null);
-    let mut pods = stage.cluster.pods()?.into_iter().map(|pod| pod.uid).collect::<Vec<_>>();
+    let mut pods = stage
+        .cluster
+        .pods()?
+        .into_iter()
+        .map(|pod| pod.uid)
+        .collect::<Vec<_>>();
     pods.sort();
-    Ok(Form { replicas, spec, pods })
+    Ok(Form {
+        replicas,
+        spec,
+        pods,
+    })
 }
 
 fn write(stage: &Stage) -> Result<Acknowledged> {
@@ -193,14 +326,29 @@ fn write(stage: &Stage) -> Result<Acknowledged> {
         Kind::Replication => Target::Service(CLIENT_SERVICE.to_owned()),
         _ => Target::Any,
     };
-    let writers = Writers::start(&stage.cluster, &target, 2, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::start(
+        &stage.cluster,
+        &target,
+        2,
+        &stage.folder.join("acknowledged"),
+    )?;
     thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
-    ensure!(written.acknowledged.rows() > 0, "not a row was written: {written:?}");
+    ensure!(
+        written.acknowledged.rows() > 0,
+        "not a row was written: {written:?}"
+    );
     Ok(written.acknowledged)
 }
 
 fn first_line(ended: &Ended) -> String {
-    let text = if ended.stdout.trim().is_empty() { &ended.stderr } else { &ended.stdout };
-    text.split_whitespace().take(40).collect::<Vec<_>>().join(" ")
+    let text = if ended.stdout.trim().is_empty() {
+        &ended.stderr
+    } else {
+        &ended.stdout
+    };
+    text.split_whitespace()
+        .take(40)
+        .collect::<Vec<_>>()
+        .join(" ")
 }

@@ -29,7 +29,11 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
         eprintln!("         stopped in {took:.1} s");
         ensure!(pods(stage)?.is_empty(), "pods are left");
         let (took, started) = timed(|| done(stage, &["start", "db", "--yes", PATIENT], 0))?;
-        ensure!(says(&started, "with the same state UUID as before"), "{}", told(&started));
+        ensure!(
+            says(&started, "with the same state UUID as before"),
+            "{}",
+            told(&started)
+        );
         eprintln!("         started in {took:.1} s");
         Ok(())
     })?;
@@ -48,11 +52,14 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
 pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
-        kill_when(stage, &["stop", "db", "--yes", PATIENT], |set, _| set["spec"]["replicas"] == 1)?;
+        kill_when(stage, &["stop", "db", "--yes", PATIENT], |set, _| {
+            set["spec"]["replicas"] == 1
+        })?;
         let busy = done(stage, &["stop", "db", "--yes", PATIENT], 5)?;
         ensure!(says(&busy, "MDB701"), "{}", told(&busy));
         done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
-        let bootstrapped = |_: &Value, pods: &[String]| pods.iter().any(|pod| pod == "db-0-bootstrap");
+        let bootstrapped =
+            |_: &Value, pods: &[String]| pods.iter().any(|pod| pod == "db-0-bootstrap");
         kill_when(stage, &["start", "db", "--yes", PATIENT], bootstrapped)?;
         let back = done(stage, &["operation", "abort", "db", "--yes", PATIENT], 5)?;
         ensure!(says(&back, "MDB718"), "{}", told(&back));
@@ -60,21 +67,35 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
     })?;
     whole(stage, &acknowledged)?;
     let fault = "the plugin is killed in the middle of `stop`, and of `start`";
-    record(stage, fault, "`operation resume` finished both; `stop` meanwhile was refused", began.elapsed(), &acknowledged)
+    record(
+        stage,
+        fault,
+        "`operation resume` finished both; `stop` meanwhile was refused",
+        began.elapsed(),
+        &acknowledged,
+    )
 }
 
 /// The plugin is killed during a stop, and `operation abort` reverts it: the stopped members run again.
 pub fn killed_and_taken_back(stage: &Stage) -> Result<()> {
     let began = Instant::now();
     let acknowledged = write(stage, || {
-        kill_when(stage, &["stop", "db", "--yes", PATIENT], |set, _| set["spec"]["replicas"] == 1)?;
+        kill_when(stage, &["stop", "db", "--yes", PATIENT], |set, _| {
+            set["spec"]["replicas"] == 1
+        })?;
         let back = done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
         ensure!(says(&back, "was reverted"), "{}", told(&back));
         Ok(())
     })?;
     whole(stage, &acknowledged)?;
     let fault = "the plugin is killed in the middle of `stop`";
-    record(stage, fault, "`operation abort` started the stopped members again", began.elapsed(), &acknowledged)
+    record(
+        stage,
+        fault,
+        "`operation abort` started the stopped members again",
+        began.elapsed(),
+        &acknowledged,
+    )
 }
 
 /// The plugin is frozen until another one has taken over and finished; when it continues, it changes nothing more.
@@ -87,12 +108,21 @@ pub fn asleep_and_taken_over(stage: &Stage) -> Result<()> {
     let before = generation(stage)?;
     signal(&sleeper, "CONT")?;
     let exit = sleeper.wait()?;
-    ensure!(exit.code() == Some(5), "the frozen plugin ended with {exit}");
+    ensure!(
+        exit.code() == Some(5),
+        "the frozen plugin ended with {exit}"
+    );
     ensure!(generation(stage)? == before, "it has changed the set");
     done(stage, &["start", "db", "--yes", PATIENT], 0)?;
     whole(stage, &Acknowledged::default())?;
     let fault = "the plugin sleeps (SIGSTOP) until another one has taken over, and wakes up";
-    record(stage, fault, "the other finished; the one that slept changed nothing more", began.elapsed(), &Acknowledged::default())
+    record(
+        stage,
+        fault,
+        "the other finished; the one that slept changed nothing more",
+        began.elapsed(),
+        &Acknowledged::default(),
+    )
 }
 
 /// Two operations begin at once: one runs, the other is refused with the name of the first.
@@ -101,14 +131,29 @@ pub fn two_at_once(stage: &Stage) -> Result<()> {
     let mut one = begin(stage, &["stop", "db", "--yes", PATIENT])?;
     let mut other = begin(stage, &["stop", "db", "--yes", PATIENT])?;
     let exits = [one.wait()?.code(), other.wait()?.code()];
-    ensure!(exits == [Some(0), Some(5)] || exits == [Some(5), Some(0)], "{exits:?}");
+    ensure!(
+        exits == [Some(0), Some(5)] || exits == [Some(5), Some(0)],
+        "{exits:?}"
+    );
     done(stage, &["start", "db", "--yes", PATIENT], 0)?;
     whole(stage, &Acknowledged::default())?;
     let did = "one stopped the cluster, the other was told who";
-    record(stage, "none: two begin `stop` at once", did, began.elapsed(), &Acknowledged::default())
+    record(
+        stage,
+        "none: two begin `stop` at once",
+        did,
+        began.elapsed(),
+        &Acknowledged::default(),
+    )
 }
 
-fn record(stage: &Stage, fault: &str, did: &str, took: Duration, acknowledged: &Acknowledged) -> Result<()> {
+fn record(
+    stage: &Stage,
+    fault: &str,
+    did: &str,
+    took: Duration,
+    acknowledged: &Acknowledged,
+) -> Result<()> {
     let rows = acknowledged.rows();
     stage.record(Record {
         fault: fault.to_owned(),
@@ -120,13 +165,25 @@ fn record(stage: &Stage, fault: &str, did: &str, took: Duration, acknowledged: &
 
 /// Runs `work` while writers write. Returns the rows that were acknowledged to them.
 fn write(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Acknowledged> {
-    let writers = Writers::start(&stage.cluster, &Target::Any, WRITERS, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Any,
+        WRITERS,
+        &stage.folder.join("acknowledged"),
+    )?;
     thread::sleep(Duration::from_secs(2));
     work()?;
     thread::sleep(Duration::from_secs(2));
     let written = writers.stop()?;
-    eprintln!("         {} rows acknowledged, {} errors", written.acknowledged.rows(), written.errors);
-    ensure!(written.acknowledged.rows() > 100, "hardly a row was written: {written:?}");
+    eprintln!(
+        "         {} rows acknowledged, {} errors",
+        written.acknowledged.rows(),
+        written.errors
+    );
+    ensure!(
+        written.acknowledged.rows() > 100,
+        "hardly a row was written: {written:?}"
+    );
     Ok(written.acknowledged)
 }
 
@@ -134,20 +191,40 @@ fn write(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Acknowledge
 fn whole(stage: &Stage, acknowledged: &Acknowledged) -> Result<()> {
     stage.cluster.wait_healthy(SOON)?;
     oracle::check(&stage.cluster, acknowledged)?;
-    let journal: Value =
-        serde_json::from_str(&stage.cluster.kubectl(&["get", "configmap", "kubectl-mariadb.db", "-o", "json"])?)?;
+    let journal: Value = serde_json::from_str(&stage.cluster.kubectl(&[
+        "get",
+        "configmap",
+        "kubectl-mariadb.db",
+        "-o",
+        "json",
+    ])?)?;
     let data = &journal["data"];
-    ensure!(data["current"].is_null() && data["stopped"].is_null(), "the journal is not closed: {data:#}");
+    ensure!(
+        data["current"].is_null() && data["stopped"].is_null(),
+        "the journal is not closed: {data:#}"
+    );
     let pods = pods(stage)?;
-    ensure!(pods.len() == 3 && pods.iter().all(|pod| !pod.contains("bootstrap")), "{pods:?}");
+    ensure!(
+        pods.len() == 3 && pods.iter().all(|pod| !pod.contains("bootstrap")),
+        "{pods:?}"
+    );
     let set = set(stage)?;
-    ensure!(set["spec"]["replicas"] == 3 && set["spec"]["ordinals"].is_null(), "{:#}", set["spec"]);
+    ensure!(
+        set["spec"]["replicas"] == 3 && set["spec"]["ordinals"].is_null(),
+        "{:#}",
+        set["spec"]
+    );
     Ok(())
 }
 
 /// Whether the output contains `words`, however its lines are broken.
 pub fn says(ended: &Ended, words: &str) -> bool {
-    ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ").contains(words)
+    ended
+        .stdout
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ")
+        .contains(words)
 }
 
 pub fn done(stage: &Stage, args: &[&str], exit: i32) -> Result<Ended> {
@@ -168,12 +245,22 @@ pub fn timed<T>(work: impl FnOnce() -> Result<T>) -> Result<(f32, T)> {
 }
 
 pub fn begin(stage: &Stage, args: &[&str]) -> Result<Child> {
-    let mut command = stage.plugin.command(&[args, &["-n", &stage.cluster.namespace]].concat());
-    command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().context("the plugin does not start")
+    let mut command = stage
+        .plugin
+        .command(&[args, &["-n", &stage.cluster.namespace]].concat());
+    command
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .context("the plugin does not start")
 }
 
 /// Starts the plugin, and kills it as soon as `is_so` holds.
-pub fn kill_when(stage: &Stage, args: &[&str], is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
+pub fn kill_when(
+    stage: &Stage,
+    args: &[&str],
+    is_so: impl Fn(&Value, &[String]) -> bool,
+) -> Result<()> {
     kill_at(begin(stage, args)?, MIDDLE, || holds(stage, &is_so))
 }
 
@@ -182,7 +269,10 @@ pub fn kill_at(mut plugin: Child, what: &str, mut is_so: impl FnMut() -> Result<
     let mut reached = Ok(());
     let waited = wait_until(what, LONG, || {
         reached = is_so();
-        ensure!(reached.is_ok() || plugin.try_wait()?.is_some(), "the plugin still runs");
+        ensure!(
+            reached.is_ok() || plugin.try_wait()?.is_some(),
+            "the plugin still runs"
+        );
         Ok(())
     });
     plugin.kill()?;
@@ -198,19 +288,32 @@ pub fn until(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result
 
 fn holds(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()> {
     let (set, pods) = (set(stage)?, pods(stage)?);
-    ensure!(is_so(&set, &pods), "replicas {}, pods {pods:?}", set["spec"]["replicas"]);
+    ensure!(
+        is_so(&set, &pods),
+        "replicas {}, pods {pods:?}",
+        set["spec"]["replicas"]
+    );
     Ok(())
 }
 
 fn signal(child: &Child, name: &str) -> Result<()> {
     // nsenter has become the plugin itself.
-    let status = std::process::Command::new("kill").arg(format!("-{name}")).arg(child.id().to_string()).status()?;
+    let status = std::process::Command::new("kill")
+        .arg(format!("-{name}"))
+        .arg(child.id().to_string())
+        .status()?;
     ensure!(status.success(), "kill -{name} ended with {status}");
     Ok(())
 }
 
 pub fn set(stage: &Stage) -> Result<Value> {
-    Ok(serde_json::from_str(&stage.cluster.kubectl(&["get", "statefulset", "db", "-o", "json"])?)?)
+    Ok(serde_json::from_str(&stage.cluster.kubectl(&[
+        "get",
+        "statefulset",
+        "db",
+        "-o",
+        "json",
+    ])?)?)
 }
 
 fn generation(stage: &Stage) -> Result<Value> {
@@ -221,5 +324,8 @@ fn generation(stage: &Stage) -> Result<Value> {
 pub fn pods(stage: &Stage) -> Result<Vec<String>> {
     let names = stage.cluster.kubectl(&["get", "pods", "-o", "name"])?;
     let members = names.lines().filter_map(|line| line.strip_prefix("pod/"));
-    Ok(members.filter(|name| name.starts_with("db-") && !name.contains("helper")).map(str::to_owned).collect())
+    Ok(members
+        .filter(|name| name.starts_with("db-") && !name.contains("helper"))
+        .map(str::to_owned)
+        .collect())
 }

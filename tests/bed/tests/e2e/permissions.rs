@@ -34,13 +34,27 @@ struct Try {
 }
 
 impl Try {
-    const fn of(args: &'static [&'static str], ends_with: &'static [i32], shows: &'static str) -> Self {
-        Self { args, ends_with, group: GROUP, shows }
+    const fn of(
+        args: &'static [&'static str],
+        ends_with: &'static [i32],
+        shows: &'static str,
+    ) -> Self {
+        Self {
+            args,
+            ends_with,
+            group: GROUP,
+            shows,
+        }
     }
 
     /// Other clusters of the bed may be in any state.
     const fn everywhere(args: &'static [&'static str]) -> Self {
-        Self { args, ends_with: &[0, 3, 4, 5], group: EVERYWHERE, shows: "db" }
+        Self {
+            args,
+            ends_with: &[0, 3, 4, 5],
+            group: EVERYWHERE,
+            shows: "db",
+        }
     }
 }
 
@@ -121,25 +135,47 @@ fn of_row(row: &str) -> Result<Option<Try>> {
 
 /// Whether a row is tried on a cluster of mariadb-operator, or on any other.
 fn is_for(row: &str, operated: bool) -> bool {
-    let is_operation = ["stop", "start", "suspend", "unsuspend", "operation", "scale", "rebuild", "upgrade", "restart"]
-        .iter()
-        .any(|verb| row.starts_with(verb));
+    let is_operation = [
+        "stop",
+        "start",
+        "suspend",
+        "unsuspend",
+        "operation",
+        "scale",
+        "rebuild",
+        "upgrade",
+        "restart",
+    ]
+    .iter()
+    .any(|verb| row.starts_with(verb));
     let of_operator = row.ends_with("(of mariadb-operator)") || row.contains("suspend");
     !is_operation || operated == of_operator
 }
 
 /// The commands in the first column of the page.
 fn rows() -> impl Iterator<Item = &'static str> {
-    PAGE.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` |")).map(|(row, _)| row)
+    PAGE.lines()
+        .filter_map(|line| line.strip_prefix("| `")?.split_once("` |"))
+        .map(|(row, _)| row)
 }
 
 fn grant(stage: &Stage) -> Result<()> {
-    let yaml = PAGE.split_once("```yaml\n").and_then(|(_, rest)| rest.split_once("```")).context("the page has no roles")?.0;
+    let yaml = PAGE
+        .split_once("```yaml\n")
+        .and_then(|(_, rest)| rest.split_once("```"))
+        .context("the page has no roles")?
+        .0;
     // The roles of the page as ClusterRoles, under other names: the roles of other trials of this bed stay.
-    let everywhere =
-        yaml.replace("kind: Role", "kind: ClusterRole").replace("name: kubectl-", "name: everywhere-").replace(GROUP, EVERYWHERE);
+    let everywhere = yaml
+        .replace("kind: Role", "kind: ClusterRole")
+        .replace("name: kubectl-", "name: everywhere-")
+        .replace(GROUP, EVERYWHERE);
     for roles in [yaml, &everywhere] {
-        let apply = stage.cluster.bed.kubectl(&["apply", "-n", &stage.cluster.namespace, "-f", "-"]);
+        let apply =
+            stage
+                .cluster
+                .bed
+                .kubectl(&["apply", "-n", &stage.cluster.namespace, "-f", "-"]);
         output(apply, roles, Duration::from_secs(30))?;
     }
     Ok(())
@@ -148,7 +184,11 @@ fn grant(stage: &Stage) -> Result<()> {
 fn run_as(stage: &Stage, user: &str, group: &str, args: &[&str]) -> Result<Ended> {
     let namespace = format!("--namespace={}", stage.cluster.namespace);
     let is_patient = args.iter().any(|arg| arg.starts_with("--pod-timeout"));
-    let patience: &[&str] = if is_patient { &[] } else { &["--pod-timeout=15s"] };
+    let patience: &[&str] = if is_patient {
+        &[]
+    } else {
+        &["--pod-timeout=15s"]
+    };
     let mut all = vec!["--as", user, "--as-group", group];
     // Commands for all namespaces get no `--namespace`.
     if group != EVERYWHERE && !args.contains(&"-n") {
@@ -159,8 +199,19 @@ fn run_as(stage: &Stage, user: &str, group: &str, args: &[&str]) -> Result<Ended
         Some((&"__complete", words)) => (vec!["__complete"], words),
         _ => (vec![], args),
     };
-    let args: Vec<&str> = args.iter().map(|arg| if *arg == OTHER_IMAGE { &stage.images.other.image } else { *arg }).collect();
-    let mut command = stage.plugin.command(&[&before[..], &all, patience, &args].concat());
+    let args: Vec<&str> = args
+        .iter()
+        .map(|arg| {
+            if *arg == OTHER_IMAGE {
+                &stage.images.other.image
+            } else {
+                *arg
+            }
+        })
+        .collect();
+    let mut command = stage
+        .plugin
+        .command(&[&before[..], &all, patience, &args].concat());
     // This trial checks what is offered, not how fast.
     command.env("KUBECTL_MARIADB_COMPLETION_TIMEOUT", "15s");
     run(command, "", LIMIT)
@@ -169,11 +220,18 @@ fn run_as(stage: &Stage, user: &str, group: &str, args: &[&str]) -> Result<Ended
 /// The permissions that this user was refused.
 fn refused(audit: &AuditLog, user: &str) -> Result<BTreeSet<String>> {
     let since = audit.since()?;
-    let requests: Vec<Value> = (since.lines().filter_map(|line| serde_json::from_str(line).ok()))
-        .filter(|request: &Value| request["impersonatedUser"]["username"] == user)
-        .collect();
-    ensure!(!requests.is_empty(), "the audit log holds no request of {user}");
-    let forbidden = requests.iter().filter(|request| request["responseStatus"]["code"] == 403);
+    let requests: Vec<Value> = (since
+        .lines()
+        .filter_map(|line| serde_json::from_str(line).ok()))
+    .filter(|request: &Value| request["impersonatedUser"]["username"] == user)
+    .collect();
+    ensure!(
+        !requests.is_empty(),
+        "the audit log holds no request of {user}"
+    );
+    let forbidden = requests
+        .iter()
+        .filter(|request| request["responseStatus"]["code"] == 403);
     Ok(forbidden
         .map(|request| {
             let object = &request["objectRef"];
@@ -197,20 +255,42 @@ pub fn roles_of_the_page(stage: &Stage) -> Result<()> {
     let mut tried = 0;
     let operated = stage.cluster.shape.source == bed::testing::shape::Source::Operator;
     for row in rows().filter(|row| is_for(row, operated)) {
-        let Some(Try { args, ends_with, group, shows }) = of_row(row)? else { continue };
+        let Some(Try {
+            args,
+            ends_with,
+            group,
+            shows,
+        }) = of_row(row)?
+        else {
+            continue;
+        };
         let ended = run_as(stage, &user, group, args)?;
-        let told = format!("`{row}` ended with {:?}: {}{}", ended.code, ended.stdout, ended.stderr);
-        ensure!(ended.code.is_some_and(|code| ends_with.contains(&code)), "{told}");
+        let told = format!(
+            "`{row}` ended with {:?}: {}{}",
+            ended.code, ended.stdout, ended.stderr
+        );
+        ensure!(
+            ended.code.is_some_and(|code| ends_with.contains(&code)),
+            "{told}"
+        );
         ensure!(ended.stdout.contains(shows), "{told}");
         ensure!(!ended.stdout.contains("missing permissions"), "{told}");
         tried += 1;
     }
-    ensure!(tried > 10, "the table of the page was not understood: {tried} rows");
+    ensure!(
+        tried > 10,
+        "the table of the page was not understood: {tried} rows"
+    );
     let refused = refused(&audit, &user)?;
-    let wrongly: Vec<&String> =
-        refused.iter().filter(|permission| !LEFT_OUT.iter().any(|out| permission.contains(out))).collect();
+    let wrongly: Vec<&String> = refused
+        .iter()
+        .filter(|permission| !LEFT_OUT.iter().any(|out| permission.contains(out)))
+        .collect();
     ensure!(wrongly.is_empty(), "the roles of the page lack {wrongly:?}");
-    ensure!(refused.len() == LEFT_OUT.len(), "the page leaves out {LEFT_OUT:?}, and {refused:?} were refused");
+    ensure!(
+        refused.len() == LEFT_OUT.len(),
+        "the page leaves out {LEFT_OUT:?}, and {refused:?} were refused"
+    );
     Ok(())
 }
 
@@ -218,17 +298,38 @@ pub fn roles_of_the_page(stage: &Stage) -> Result<()> {
 pub fn nothing_without_a_permission(stage: &Stage) -> Result<()> {
     let mut permissions = BTreeSet::new();
     for row in rows() {
-        let Some(Try { args, .. }) = of_row(row)? else { continue };
+        let Some(Try { args, .. }) = of_row(row)? else {
+            continue;
+        };
         let ended = run_as(stage, "nobody-at-all", "nobody", args)?;
-        let told = format!("`{row}` ended with {:?}: {}{}", ended.code, ended.stdout, ended.stderr);
+        let told = format!(
+            "`{row}` ended with {:?}: {}{}",
+            ended.code, ended.stdout, ended.stderr
+        );
         if row.starts_with("completion") {
-            ensure!(ended.code == Some(0) && ended.stdout.lines().count() == 1 && ended.stderr.is_empty(), "{told}");
+            ensure!(
+                ended.code == Some(0)
+                    && ended.stdout.lines().count() == 1
+                    && ended.stderr.is_empty(),
+                "{told}"
+            );
         } else if row == "version" {
-            ensure!(ended.code == Some(0) && ended.stdout.contains('?'), "{told}");
+            ensure!(
+                ended.code == Some(0) && ended.stdout.contains('?'),
+                "{told}"
+            );
         } else {
-            let permission = ended.stderr.lines().find_map(|line| line.strip_prefix("hint: you need the permission to "));
+            let permission = ended
+                .stderr
+                .lines()
+                .find_map(|line| line.strip_prefix("hint: you need the permission to "));
             let permission = permission.with_context(|| told.clone())?;
-            ensure!(ended.code == Some(8) && ended.stdout.is_empty() && ended.stderr.contains("is forbidden"), "{told}");
+            ensure!(
+                ended.code == Some(8)
+                    && ended.stdout.is_empty()
+                    && ended.stderr.contains("is forbidden"),
+                "{told}"
+            );
             permissions.insert(permission.to_owned());
         }
     }
@@ -248,7 +349,13 @@ pub fn by_the_page(stage: &Stage, args: &[&str]) -> Result<Ended> {
     let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
     let user = format!("on-call-{}", stage.cluster.namespace);
     let ended = run_as(stage, &user, GROUP, args)?;
-    ensure!(ended.code == Some(0), "{:?}: {}{}", ended.code, ended.stdout, ended.stderr);
+    ensure!(
+        ended.code == Some(0),
+        "{:?}: {}{}",
+        ended.code,
+        ended.stdout,
+        ended.stderr
+    );
     let refused = refused(&audit, &user)?;
     ensure!(refused.is_empty(), "the roles of the page lack {refused:?}");
     Ok(ended)
@@ -261,10 +368,29 @@ pub fn helpers_of_the_page(stage: &Stage) -> Result<()> {
     on_volume(stage, 2, "sed -i 's/^seqno:.*/seqno:   -1/' grastate.dat")?;
     let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
     let user = format!("on-call-{}", stage.cluster.namespace);
-    let ended = run_as(stage, &user, GROUP, &["galera", "grastate", "db", "--recover-positions", "--yes", "-o", "json"])?;
-    let document: Value = serde_json::from_str(&ended.stdout).with_context(|| format!("{}{}", ended.stdout, ended.stderr))?;
+    let ended = run_as(
+        stage,
+        &user,
+        GROUP,
+        &[
+            "galera",
+            "grastate",
+            "db",
+            "--recover-positions",
+            "--yes",
+            "-o",
+            "json",
+        ],
+    )?;
+    let document: Value = serde_json::from_str(&ended.stdout)
+        .with_context(|| format!("{}{}", ended.stdout, ended.stderr))?;
     let recovered = document["members"][2]["position"]["from"] == "recovery";
-    ensure!(ended.code == Some(0) && recovered, "{:?}: {document:#}\n{}", ended.code, ended.stderr);
+    ensure!(
+        ended.code == Some(0) && recovered,
+        "{:?}: {document:#}\n{}",
+        ended.code,
+        ended.stderr
+    );
     let refused = refused(&audit, &user)?;
     ensure!(refused.is_empty(), "the roles of the page lack {refused:?}");
     nothing_left(stage)?;

@@ -13,7 +13,12 @@ use crate::stage::{SOON, Stage};
 
 /// Writers write to all members while one hangs, one is killed and one is deleted, each healed before the next.
 pub fn galera_loses_nothing(stage: &Stage) -> Result<()> {
-    let writers = Writers::start(&stage.cluster, &Target::Any, 3, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Any,
+        3,
+        &stage.folder.join("acknowledged"),
+    )?;
     thread::sleep(Duration::from_secs(2));
     let hung = stage.faults.pause(&stage.cluster.pod(1)?, "mariadbd")?;
     thread::sleep(Duration::from_secs(2));
@@ -22,7 +27,9 @@ pub fn galera_loses_nothing(stage: &Stage) -> Result<()> {
     stage.faults.kill_server(&stage.cluster.pod(2)?)?;
     thread::sleep(Duration::from_secs(2));
     stage.cluster.wait_healthy(SOON)?;
-    stage.faults.delete_pods(&stage.cluster.namespace, &["db-0"])?;
+    stage
+        .faults
+        .delete_pods(&stage.cluster.namespace, &["db-0"])?;
     thread::sleep(Duration::from_secs(3));
     stage.cluster.wait_healthy(SOON)?;
     all_is_there(stage, writers)
@@ -30,7 +37,12 @@ pub fn galera_loses_nothing(stage: &Stage) -> Result<()> {
 
 /// Writers write to the primary while one replica is disconnected from it and another one is killed.
 pub fn replication_loses_nothing(stage: &Stage) -> Result<()> {
-    let writers = Writers::start(&stage.cluster, &Target::Pod(0), 2, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Pod(0),
+        2,
+        &stage.folder.join("acknowledged"),
+    )?;
     let pods = stage.cluster.pods()?;
     let cut = stage.faults.partition(&[&pods[0]], &[&pods[1]])?;
     stage.faults.kill_server(&pods[2])?;
@@ -40,7 +52,8 @@ pub fn replication_loses_nothing(stage: &Stage) -> Result<()> {
         ensure!(status.contains("Connecting"), "it still receives");
         Ok(())
     })?;
-    cut.into_iter().try_for_each(bed::testing::faults::Lasting::heal)?;
+    cut.into_iter()
+        .try_for_each(bed::testing::faults::Lasting::heal)?;
     thread::sleep(Duration::from_secs(1));
     all_is_there(stage, writers)
 }
@@ -48,7 +61,10 @@ pub fn replication_loses_nothing(stage: &Stage) -> Result<()> {
 fn all_is_there(stage: &Stage, writers: Writers) -> Result<()> {
     let written = writers.stop()?;
     stage.cluster.wait_healthy(SOON)?;
-    ensure!(written.acknowledged.rows() > 100, "hardly a row was written: {written:?}");
+    ensure!(
+        written.acknowledged.rows() > 100,
+        "hardly a row was written: {written:?}"
+    );
     eprintln!(
         "         {} rows acknowledged, {} errors, longest gap {:.1} s",
         written.acknowledged.rows(),
@@ -61,12 +77,21 @@ fn all_is_there(stage: &Stage, writers: Writers) -> Result<()> {
 /// Every lasting fault, left as by a killed test, and undone from the ledger.
 pub fn forgotten_faults_are_undone(stage: &Stage) -> Result<()> {
     let pods = stage.cluster.pods()?;
-    let nodes = pods.iter().map(|pod| pod.node()).collect::<Result<Vec<_>>>()?;
-    let [a, b, c] = pods.as_slice() else { anyhow::bail!("three pods") };
+    let nodes = pods
+        .iter()
+        .map(|pod| pod.node())
+        .collect::<Result<Vec<_>>>()?;
+    let [a, b, c] = pods.as_slice() else {
+        anyhow::bail!("three pods")
+    };
     // Faults that a failed trial left must not be counted.
     stage.faults.undo_all()?;
     let mut faults = stage.faults.partition(&[a], &[b, c])?;
-    faults.push(stage.faults.fill(nodes[0], &stage.cluster.volume(0)?, 0.7)?);
+    faults.push(
+        stage
+            .faults
+            .fill(nodes[0], &stage.cluster.volume(0)?, 0.7)?,
+    );
     faults.push(stage.faults.slow(nodes[0], "2mbit")?);
     faults.push(stage.faults.cut_one_way(nodes[1], Way::In)?);
     faults.push(stage.faults.unplug(nodes[1])?);
@@ -81,7 +106,10 @@ pub fn forgotten_faults_are_undone(stage: &Stage) -> Result<()> {
     let left = ballast(stage)?;
     ensure!(!left, "the ballast is still there");
     // A partition of all members that lasted longer than their timeouts: the largest part continues, or all wait for each other.
-    stage.cluster.wait_healthy(Duration::from_secs(120)).map(drop)
+    stage
+        .cluster
+        .wait_healthy(Duration::from_secs(120))
+        .map(drop)
 }
 
 fn ballast(stage: &Stage) -> Result<bool> {

@@ -27,7 +27,13 @@ fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<(Ended, Duration)> 
     let began = Instant::now();
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
-    ensure!(ended.code == Some(exit), "{args:?}: exit {:?}\n{}{}", ended.code, ended.stdout, ended.stderr);
+    ensure!(
+        ended.code == Some(exit),
+        "{args:?}: exit {:?}\n{}{}",
+        ended.code,
+        ended.stdout,
+        ended.stderr
+    );
     Ok((ended, began.elapsed()))
 }
 
@@ -45,12 +51,20 @@ fn diverge(stage: &Stage) -> Result<()> {
 fn diverge_of(stage: &Stage, ordinal: u32) -> Result<()> {
     let mut other = stage.cluster.connect_writer(&stage.cluster.pod(0)?)?;
     other.query_drop("CREATE OR REPLACE TABLE trial.diverged (id INT PRIMARY KEY)")?;
-    stage.cluster.sql(ordinal, "SET SESSION wsrep_on=OFF; INSERT INTO trial.diverged VALUES (1)").map(drop)
+    stage
+        .cluster
+        .sql(
+            ordinal,
+            "SET SESSION wsrep_on=OFF; INSERT INTO trial.diverged VALUES (1)",
+        )
+        .map(drop)
 }
 
 /// Breaks db-2 with `fault` while writers write, and rebuilds it.
 fn rebuilt(stage: &Stage, fault: impl FnOnce() -> Result<()>) -> Result<Rebuilt> {
-    mended(stage, &Target::Any, fault, || Ok(plugin(stage, &["rebuild", "db-2", "-y"], 0)?.1))
+    mended(stage, &Target::Any, fault, || {
+        Ok(plugin(stage, &["rebuild", "db-2", "-y"], 0)?.1)
+    })
 }
 
 /// As [`rebuilt`], with `mend` in place of the command. `mend` returns how long the rebuild took.
@@ -61,14 +75,22 @@ fn mended(
     mend: impl FnOnce() -> Result<Duration>,
 ) -> Result<Rebuilt> {
     let before: Vec<String> = uids(stage)?;
-    let writers = Writers::start(&stage.cluster, target, 3, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::start(
+        &stage.cluster,
+        target,
+        3,
+        &stage.folder.join("acknowledged"),
+    )?;
     thread::sleep(Duration::from_secs(2));
     fault()?;
     let took = mend()?;
     thread::sleep(Duration::from_secs(2));
     let written = writers.stop()?;
     let after = uids(stage)?;
-    ensure!(before[..2] == after[..2] && before[2] != after[2], "only db-2 was to restart: {before:?} {after:?}");
+    ensure!(
+        before[..2] == after[..2] && before[2] != after[2],
+        "only db-2 was to restart: {before:?} {after:?}"
+    );
     whole(stage, &written)?;
     Ok(Rebuilt { took, written })
 }
@@ -84,7 +106,10 @@ fn whole(stage: &Stage, written: &Written) -> Result<()> {
 fn uids(stage: &Stage) -> Result<Vec<String>> {
     let uid = |ordinal: u32| {
         let pod = stage.cluster.get(&format!("pod/db-{ordinal}"))?;
-        pod["metadata"]["uid"].as_str().map(str::to_owned).context("a pod has a uid")
+        pod["metadata"]["uid"]
+            .as_str()
+            .map(str::to_owned)
+            .context("a pod has a uid")
     };
     (0..3).map(uid).collect()
 }
@@ -114,22 +139,36 @@ pub fn live_member(stage: &Stage) -> Result<()> {
 pub fn zombie(stage: &Stage) -> Result<()> {
     let rebuilt = rebuilt(stage, || {
         diverge(stage)?;
-        stage.cluster.sql(0, "INSERT INTO trial.diverged VALUES (1)")?;
-        stage.wait_wsrep("the member is out", &[2], |wsrep| wsrep.status == "Disconnected").map(drop)
+        stage
+            .cluster
+            .sql(0, "INSERT INTO trial.diverged VALUES (1)")?;
+        stage
+            .wait_wsrep("the member is out", &[2], |wsrep| {
+                wsrep.status == "Disconnected"
+            })
+            .map(drop)
     })?;
-    record(stage, "a member was voted out, and its server runs on", &rebuilt)
+    record(
+        stage,
+        "a member was voted out, and its server runs on",
+        &rebuilt,
+    )
 }
 
 /// Runs `work` while the servers of these members crash at each start. They are killed from outside: a member without its privilege
 /// tables failed one start, and got an SST at the next (tried once, on 11.8).
 fn crashing<T>(stage: &Stage, ordinals: &[u32], work: impl FnOnce() -> Result<T>) -> Result<T> {
-    let pods = ordinals.iter().map(|ordinal| stage.cluster.pod(*ordinal)).collect::<Result<Vec<_>>>()?;
+    let pods = ordinals
+        .iter()
+        .map(|ordinal| stage.cluster.pod(*ordinal))
+        .collect::<Result<Vec<_>>>()?;
     let over = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
             while !over.load(Ordering::Relaxed) {
                 // By the uid of the old pod: its replacement is left alone.
-                pods.iter().for_each(|pod| drop(stage.faults.kill_server(pod)));
+                pods.iter()
+                    .for_each(|pod| drop(stage.faults.kill_server(pod)));
                 thread::sleep(Duration::from_millis(200));
             }
         });
@@ -140,7 +179,10 @@ fn crashing<T>(stage: &Stage, ordinals: &[u32], work: impl FnOnce() -> Result<T>
                 Ok(())
             })
         };
-        let done = pods.iter().try_for_each(|pod| crash(pod).map(drop)).and_then(|()| work());
+        let done = pods
+            .iter()
+            .try_for_each(|pod| crash(pod).map(drop))
+            .and_then(|()| work());
         over.store(true, Ordering::Relaxed);
         done
     })
@@ -148,86 +190,163 @@ fn crashing<T>(stage: &Stage, ordinals: &[u32], work: impl FnOnce() -> Result<T>
 
 /// Row 19: the member crash-loops, and has a row that no other member has.
 pub fn crash_loop(stage: &Stage) -> Result<()> {
-    let mend = || crashing(stage, &[2], || Ok(plugin(stage, &["rebuild", "db-2", "-y"], 0)?.1));
+    let mend = || {
+        crashing(stage, &[2], || {
+            Ok(plugin(stage, &["rebuild", "db-2", "-y"], 0)?.1)
+        })
+    };
     let rebuilt = mended(stage, &Target::Any, || diverge(stage), mend)?;
-    record(stage, "the server of a member crashes at each start, and holds a row of its own", &rebuilt)
+    record(
+        stage,
+        "the server of a member crashes at each start, and holds a row of its own",
+        &rebuilt,
+    )
 }
 
 /// Row 14: a member became primary in a split brain. What its clients wrote there is deleted only with `--accept-data-loss`.
 pub fn split_brain_loser(stage: &Stage) -> Result<()> {
     let split = || {
         let pods = stage.cluster.pods()?;
-        let [a, b, c] = pods.as_slice() else { bail!("three pods") };
+        let [a, b, c] = pods.as_slice() else {
+            bail!("three pods")
+        };
         let cut = stage.faults.partition(&[c], &[a, b])?;
-        stage.wait_wsrep("the minority stops", &[2], |wsrep| wsrep.status == "non-Primary")?;
+        stage.wait_wsrep("the minority stops", &[2], |wsrep| {
+            wsrep.status == "non-Primary"
+        })?;
         galera::pc_bootstrap(stage, 2)?;
-        stage.wait_wsrep("it is Primary alone", &[2], |wsrep| wsrep.status == "Primary" && wsrep.size == 1 && wsrep.ready)?;
-        stage.cluster.sql(2, "CREATE TABLE trial.apart (id INT PRIMARY KEY)")?;
-        stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| wsrep.status == "Primary" && wsrep.size == 2)?;
+        stage.wait_wsrep("it is Primary alone", &[2], |wsrep| {
+            wsrep.status == "Primary" && wsrep.size == 1 && wsrep.ready
+        })?;
+        stage
+            .cluster
+            .sql(2, "CREATE TABLE trial.apart (id INT PRIMARY KEY)")?;
+        stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
+            wsrep.status == "Primary" && wsrep.size == 2
+        })?;
         cut.into_iter().try_for_each(Lasting::heal)
     };
     let accepted = || {
         let (refused, _) = plugin(stage, &["rebuild", "db-2", "-y"], 5)?;
         ensure!(refused.stdout.contains("MDB728"), "{}", refused.stdout);
-        let words = refused.stdout.split_whitespace().find(|word| word.starts_with("--accept-data-loss="));
+        let words = refused
+            .stdout
+            .split_whitespace()
+            .find(|word| word.starts_with("--accept-data-loss="));
         let words = words.with_context(|| format!("no words: {}", refused.stdout))?;
         ensure!(words.ends_with(":since-the-split"), "{words}");
         Ok(plugin(stage, &["rebuild", "db-2", "-y", words], 0)?.1)
     };
     // Rows written to db-2 are lost, as accepted: the writers use db-0.
     let rebuilt = mended(stage, &Target::Pod(0), split, accepted)?;
-    let left = stage.cluster.sql(2, "SELECT COUNT(*) FROM information_schema.tables WHERE table_name='apart'")?;
+    let left = stage.cluster.sql(
+        2,
+        "SELECT COUNT(*) FROM information_schema.tables WHERE table_name='apart'",
+    )?;
     ensure!(left == "0", "what was written apart is still there");
-    record(stage, "a member was made primary apart from the others, and took writes", &rebuilt)
+    record(
+        stage,
+        "a member was made primary apart from the others, and took writes",
+        &rebuilt,
+    )
 }
 
 /// Row 16 with OrderedReady: a member was voted out, so Kubernetes creates no pod for the member above it. That one must not be rebuilt.
 pub fn limbo(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
-    let writers = Writers::start(&stage.cluster, &Target::Pod(0), 3, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Pod(0),
+        3,
+        &stage.folder.join("acknowledged"),
+    )?;
     thread::sleep(Duration::from_secs(2));
     diverge_of(stage, 1)?;
-    stage.cluster.sql(0, "INSERT INTO trial.diverged VALUES (1)")?;
-    stage.wait_wsrep("the member is out", &[1], |wsrep| wsrep.status == "Disconnected")?;
+    stage
+        .cluster
+        .sql(0, "INSERT INTO trial.diverged VALUES (1)")?;
+    stage.wait_wsrep("the member is out", &[1], |wsrep| {
+        wsrep.status == "Disconnected"
+    })?;
     wait_until("Kubernetes knows", SOON, || {
         ensure!(!stage.cluster.pod(1)?.ready, "db-1 is Ready");
         Ok(())
     })?;
-    stage.faults.delete_pods(&stage.cluster.namespace, &["db-2"])?;
+    stage
+        .faults
+        .delete_pods(&stage.cluster.namespace, &["db-2"])?;
     wait_until("db-2 has no pod", SOON, || {
         ensure!(stage.cluster.pods()?.len() == 2, "it has one");
         Ok(())
     })?;
     let (refused, _) = plugin(stage, &["rebuild", "db-2", "-y"], 5)?;
-    let says = refused.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(says.contains("MDB727") && says.contains("db-1 is not Ready"), "{says}");
+    let says = refused
+        .stdout
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    ensure!(
+        says.contains("MDB727") && says.contains("db-1 is not Ready"),
+        "{says}"
+    );
     let (_, took) = plugin(stage, &["rebuild", "db-1", "-y"], 0)?;
     stage.cluster.wait_healthy(SOON * 2)?;
     let written = writers.stop()?;
     ensure!(stage.wsrep(1)?.state_uuid == history, "another history");
     whole(stage, &written)?;
-    record(stage, "a member was voted out, and the set makes no pod for the one above it", &Rebuilt { took, written })
+    record(
+        stage,
+        "a member was voted out, and the set makes no pod for the one above it",
+        &Rebuilt { took, written },
+    )
 }
 
 /// Refuses to rebuild the last good copies: a member whose data is needed, and a member for which there is no donor.
 pub fn last_copy(stage: &Stage) -> Result<()> {
-    let state = || stage.cluster.exec(0, &format!("cat {}/grastate.dat", stage.cluster.shape.layout().datadir), "");
+    let state = || {
+        stage.cluster.exec(
+            0,
+            &format!("cat {}/grastate.dat", stage.cluster.shape.layout().datadir),
+            "",
+        )
+    };
     let (uid, before) = (stage.cluster.pod(0)?.uid, state()?.stdout);
     crashing(stage, &[2], || refused(stage, "db-0", "MDB727"))?;
-    crashing(stage, &[1, 2], || ["db-0", "db-1", "db-2"].iter().try_for_each(|pod| refused(stage, pod, "MDB726")))?;
-    ensure!(stage.cluster.pod(0)?.uid == uid && state()?.stdout == before, "the last copy was touched");
-    let journal = stage.cluster.get("configmap/kubectl-mariadb.db").unwrap_or_default();
-    ensure!(journal["data"]["current"].is_null(), "an operation has begun: {journal:#}");
+    crashing(stage, &[1, 2], || {
+        ["db-0", "db-1", "db-2"]
+            .iter()
+            .try_for_each(|pod| refused(stage, pod, "MDB726"))
+    })?;
+    ensure!(
+        stage.cluster.pod(0)?.uid == uid && state()?.stdout == before,
+        "the last copy was touched"
+    );
+    let journal = stage
+        .cluster
+        .get("configmap/kubectl-mariadb.db")
+        .unwrap_or_default();
+    ensure!(
+        journal["data"]["current"].is_null(),
+        "an operation has begun: {journal:#}"
+    );
     nothing_left(stage)
 }
 
 /// A crashing server cannot be queried while it starts: exit code 4, which is temporary.
 fn refused(stage: &Stage, pod: &str, code: &str) -> Result<()> {
-    wait_until(&format!("the rebuild of {pod} is refused"), SOON * 2, || {
-        let (ended, _) = plugin(stage, &["rebuild", pod, "-y"], 5)?;
-        ensure!(ended.stdout.contains(code), "{code} was expected: {}", ended.stdout);
-        Ok(())
-    })
+    wait_until(
+        &format!("the rebuild of {pod} is refused"),
+        SOON * 2,
+        || {
+            let (ended, _) = plugin(stage, &["rebuild", pod, "-y"], 5)?;
+            ensure!(
+                ended.stdout.contains(code),
+                "{code} was expected: {}",
+                ended.stdout
+            );
+            Ok(())
+        },
+    )
     .map(drop)
 }
 
@@ -236,64 +355,118 @@ pub fn killed_and_resumed(stage: &Stage) -> Result<()> {
     let uid = stage.cluster.pod(2)?.uid;
     let mend = || {
         let (shown, _) = plugin(stage, &["rebuild", "db-2", "--dry-run=server"], 0)?;
-        ensure!(shown.stdout.matches("API server: accepted").count() == 2, "{}", shown.stdout);
-        ensure!(stage.cluster.get("pod/db-2")?["metadata"]["deletionTimestamp"].is_null(), "a dry run deleted the pod");
+        ensure!(
+            shown.stdout.matches("API server: accepted").count() == 2,
+            "{}",
+            shown.stdout
+        );
+        ensure!(
+            stage.cluster.get("pod/db-2")?["metadata"]["deletionTimestamp"].is_null(),
+            "a dry run deleted the pod"
+        );
         let began = Instant::now();
-        kill_when(stage, &["rebuild", "db-2", "-y"], "the data is marked", || {
-            let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
-            let current: Value = serde_json::from_str(journal["data"]["current"].as_str().context("nothing is begun")?)?;
-            ensure!(current["memo"]["rebuild"]["reset"] == true, "not yet");
-            Ok(())
-        })?;
+        kill_when(
+            stage,
+            &["rebuild", "db-2", "-y"],
+            "the data is marked",
+            || {
+                let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
+                let current: Value = serde_json::from_str(
+                    journal["data"]["current"]
+                        .as_str()
+                        .context("nothing is begun")?,
+                )?;
+                ensure!(current["memo"]["rebuild"]["reset"] == true, "not yet");
+                Ok(())
+            },
+        )?;
         ensure!(stage.cluster.pod(2)?.uid == uid, "it was killed too late");
         let (back, _) = plugin(stage, &["operation", "abort", "db", "-y"], 5)?;
         ensure!(back.stdout.contains("MDB718"), "{}", back.stdout);
-        kill_when(stage, &["operation", "resume", "db", "-y"], "the pod is deleted", || {
-            let deleted = stage.cluster.get("pod/db-2").is_ok_and(|pod| !pod["metadata"]["deletionTimestamp"].is_null());
-            ensure!(deleted || stage.cluster.pod(2).is_ok_and(|pod| pod.uid != uid), "not yet");
-            Ok(())
-        })?;
+        kill_when(
+            stage,
+            &["operation", "resume", "db", "-y"],
+            "the pod is deleted",
+            || {
+                let deleted = stage
+                    .cluster
+                    .get("pod/db-2")
+                    .is_ok_and(|pod| !pod["metadata"]["deletionTimestamp"].is_null());
+                ensure!(
+                    deleted || stage.cluster.pod(2).is_ok_and(|pod| pod.uid != uid),
+                    "not yet"
+                );
+                Ok(())
+            },
+        )?;
         plugin(stage, &["operation", "resume", "db", "-y"], 0)?;
         Ok(began.elapsed())
     };
     let rebuilt = mended(stage, &Target::Any, || diverge(stage), mend)?;
-    record(stage, "a member holds a row of its own, and whoever rebuilds it is killed twice", &rebuilt)
+    record(
+        stage,
+        "a member holds a row of its own, and whoever rebuilds it is killed twice",
+        &rebuilt,
+    )
 }
 
 /// Starts the plugin, and kills it as soon as `is_so` succeeds.
-pub fn kill_when(stage: &Stage, args: &[&str], what: &str, is_so: impl FnMut() -> Result<()>) -> Result<()> {
+pub fn kill_when(
+    stage: &Stage,
+    args: &[&str],
+    what: &str,
+    is_so: impl FnMut() -> Result<()>,
+) -> Result<()> {
     kill_at(begin(stage, &[args, &[PATIENT]].concat())?, what, is_so)
 }
 
 /// Row 9: the node with the volume is lost. The member is rebuilt on another node.
 pub fn lost_volume(stage: &Stage) -> Result<()> {
-    lost(stage, "a node is lost, and with it the volume of a member", |stage, node| {
-        stage.cluster.kubectl(&["delete", "node", node])?;
-        Ok(plugin(stage, REPLACE, 0)?.1)
-    })
+    lost(
+        stage,
+        "a node is lost, and with it the volume of a member",
+        |stage, node| {
+            stage.cluster.kubectl(&["delete", "node", node])?;
+            Ok(plugin(stage, REPLACE, 0)?.1)
+        },
+    )
 }
 
 /// Row 9, the node marked as out of service and not deleted. A set with a strict spread constraint finds no other node until it is
 /// deleted.
 pub fn node_out_of_service(stage: &Stage) -> Result<()> {
     let claim = claim(stage);
-    lost(stage, "a node is marked out of service, and with it the volume of a member is lost", |stage, node| {
-        let before = stage.cluster.get(&claim)?["metadata"]["uid"].clone();
-        stage.cluster.kubectl(&["taint", "node", node, "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"])?;
-        let removed = || {
-            wait_until("the new claim is there", LIMIT, || {
-                ensure!(stage.cluster.get(&claim)?["metadata"]["uid"] != before, "it is the old one");
-                Ok(())
-            })?;
-            stage.cluster.kubectl(&["delete", "node", node])
-        };
-        thread::scope(|scope| {
-            let removed = scope.spawn(removed);
-            let rebuilt = plugin(stage, REPLACE, 0);
-            removed.join().map_err(|_| anyhow!("the node was to be deleted"))??;
-            Ok(rebuilt?.1)
-        })
-    })
+    lost(
+        stage,
+        "a node is marked out of service, and with it the volume of a member is lost",
+        |stage, node| {
+            let before = stage.cluster.get(&claim)?["metadata"]["uid"].clone();
+            stage.cluster.kubectl(&[
+                "taint",
+                "node",
+                node,
+                "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute",
+            ])?;
+            let removed = || {
+                wait_until("the new claim is there", LIMIT, || {
+                    ensure!(
+                        stage.cluster.get(&claim)?["metadata"]["uid"] != before,
+                        "it is the old one"
+                    );
+                    Ok(())
+                })?;
+                stage.cluster.kubectl(&["delete", "node", node])
+            };
+            thread::scope(|scope| {
+                let removed = scope.spawn(removed);
+                let rebuilt = plugin(stage, REPLACE, 0);
+                removed
+                    .join()
+                    .map_err(|_| anyhow!("the node was to be deleted"))??;
+                Ok(rebuilt?.1)
+            })
+        },
+    )
 }
 
 const REPLACE: &[&str] = &["rebuild", "db-2", "--new-volume", "-y"];
@@ -303,13 +476,24 @@ fn claim(stage: &Stage) -> String {
 }
 
 /// Switches off the node of db-2. `mend` marks the node as off in Kubernetes, and rebuilds the member.
-fn lost(stage: &Stage, fault: &str, mend: impl FnOnce(&Stage, &str) -> Result<Duration>) -> Result<()> {
+fn lost(
+    stage: &Stage,
+    fault: &str,
+    mend: impl FnOnce(&Stage, &str) -> Result<Duration>,
+) -> Result<()> {
     let (node, claim) = (stage.cluster.pod(2)?.node()?.to_owned(), claim(stage));
     let before = stage.cluster.get(&claim)?["metadata"]["uid"].clone();
-    let writers = Writers::start(&stage.cluster, &Target::Any, 3, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Any,
+        3,
+        &stage.folder.join("acknowledged"),
+    )?;
     thread::sleep(Duration::from_secs(2));
     let off = stage.faults.power_off(&node)?;
-    stage.wait_wsrep("the others go on", &[0, 1], |wsrep| wsrep.status == "Primary" && wsrep.size == 2)?;
+    stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
+        wsrep.status == "Primary" && wsrep.size == 2
+    })?;
     wait_until("Kubernetes knows", Duration::from_secs(90), || {
         let path = "jsonpath={.status.conditions[?(@.type=='Ready')].status}";
         let ready = stage.cluster.kubectl(&["get", "node", &node, "-o", path])?;
@@ -318,12 +502,22 @@ fn lost(stage: &Stage, fault: &str, mend: impl FnOnce(&Stage, &str) -> Result<Du
     })?;
     for args in [REPLACE, &["rebuild", "db-2", "-y"]] {
         let (ended, _) = plugin(stage, args, 5)?;
-        ensure!(ended.stdout.contains("MDB730"), "a member that does not respond may still run: {}", ended.stdout);
+        ensure!(
+            ended.stdout.contains("MDB730"),
+            "a member that does not respond may still run: {}",
+            ended.stdout
+        );
     }
     let took = mend(stage, &node)?;
     let written = writers.stop()?;
-    ensure!(stage.cluster.get(&claim)?["metadata"]["uid"] != before, "the claim is the old one");
-    ensure!(stage.cluster.pod(2)?.node()? != node, "it is on the node that is off");
+    ensure!(
+        stage.cluster.get(&claim)?["metadata"]["uid"] != before,
+        "the claim is the old one"
+    );
+    ensure!(
+        stage.cluster.pod(2)?.node()? != node,
+        "it is on the node that is off"
+    );
     whole(stage, &written)?;
     off.heal()?;
     record(stage, fault, &Rebuilt { took, written })

@@ -17,17 +17,33 @@ use crate::upgrade::{PATIENT, led_by};
 
 /// They write slowly enough for the copy to catch up on a small machine.
 fn writers(stage: &Stage) -> Result<Writers> {
-    Writers::resting(&stage.cluster, &Target::Writable, 3, Duration::from_millis(40), &stage.folder.join("acknowledged"))
+    Writers::resting(
+        &stage.cluster,
+        &Target::Writable,
+        3,
+        Duration::from_millis(40),
+        &stage.folder.join("acknowledged"),
+    )
 }
 
 /// Every acknowledged row is on every server, all replicate from the primary, and the transactions that only the replica had are gone.
-fn whole(stage: &Stage, writers: Writers, leader: u32, (fault, did, took): (&str, &str, Duration)) -> Result<()> {
+fn whole(
+    stage: &Stage,
+    writers: Writers,
+    leader: u32,
+    (fault, did, took): (&str, &str, Duration),
+) -> Result<()> {
     std::thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
     led_by(stage, leader)?;
     oracle::check(&stage.cluster, &written.acknowledged)?;
     let (fault, did) = (fault.to_owned(), did.to_owned());
-    stage.record(Record { fault, did, took: Some(took), acknowledged: Some(written.acknowledged.rows()) })
+    stage.record(Record {
+        fault,
+        did,
+        took: Some(took),
+        acknowledged: Some(written.acknowledged.rows()),
+    })
 }
 
 /// An account has written on a replica, and replication has stopped on that row.
@@ -35,25 +51,41 @@ pub fn diverged(stage: &Stage) -> Result<()> {
     let leader = primary(stage)?;
     let replica = (leader + 1) % 3;
     let pod = format!("db-{replica}");
-    stage.cluster.sql(leader, "CREATE OR REPLACE TABLE trial.diverged (id INT PRIMARY KEY)")?;
+    stage.cluster.sql(
+        leader,
+        "CREATE OR REPLACE TABLE trial.diverged (id INT PRIMARY KEY)",
+    )?;
     let writers = writers(stage)?;
     std::thread::sleep(Duration::from_secs(2));
-    stage.cluster.sql(replica, "INSERT INTO trial.diverged VALUES (1), (2)")?;
-    stage.cluster.sql(leader, "INSERT INTO trial.diverged VALUES (1)")?;
+    stage
+        .cluster
+        .sql(replica, "INSERT INTO trial.diverged VALUES (1), (2)")?;
+    stage
+        .cluster
+        .sql(leader, "INSERT INTO trial.diverged VALUES (1)")?;
     wait_until("replication has stopped", SOON, || {
         let status = stage.cluster.sql(replica, "SHOW ALL SLAVES STATUS")?;
         // Error 1950: its own transactions have the sequence numbers of the next ones; error 1062: it has the row already.
-        ensure!(["1950", "1062"].iter().any(|code| status.contains(code)), "{status}");
+        ensure!(
+            ["1950", "1062"].iter().any(|code| status.contains(code)),
+            "{status}"
+        );
         Ok(())
     })?;
     let took = without_its_own(stage, replica)?;
-    let rows = stage.cluster.sql(replica, "SELECT GROUP_CONCAT(id) FROM trial.diverged")?;
+    let rows = stage
+        .cluster
+        .sql(replica, "SELECT GROUP_CONCAT(id) FROM trial.diverged")?;
     ensure!(rows == "1", "{pod} holds {rows}");
     whole(
         stage,
         writers,
         leader,
-        ("a replica has transactions of its own, and replication has stopped", "`rebuild` gave it a copy", took),
+        (
+            "a replica has transactions of its own, and replication has stopped",
+            "`rebuild` gave it a copy",
+            took,
+        ),
     )
 }
 
@@ -62,11 +94,33 @@ pub fn without_its_own(stage: &Stage, ordinal: u32) -> Result<Duration> {
     let pod = format!("db-{ordinal}");
     let refused = done(stage, &["rebuild", &pod, "--yes", PATIENT], 5)?;
     ensure!(says(&refused, "MDB800"), "{}", told(&refused));
-    let saved = by_the_page(stage, &["backup", "errant", &pod, "--to", &format!("{pod}.sql"), PATIENT])?;
+    let saved = by_the_page(
+        stage,
+        &[
+            "backup",
+            "errant",
+            &pod,
+            "--to",
+            &format!("{pod}.sql"),
+            PATIENT,
+        ],
+    )?;
     ensure!(says(&saved, "Saved "), "{}", told(&saved));
-    let accepted = refused.stdout.split_whitespace().find(|word| word.starts_with("--accept-data-loss="));
+    let accepted = refused
+        .stdout
+        .split_whitespace()
+        .find(|word| word.starts_with("--accept-data-loss="));
     let began = Instant::now();
-    by_the_page(stage, &["rebuild", &pod, "--yes", PATIENT, accepted.context("the words that accept it")?])?;
+    by_the_page(
+        stage,
+        &[
+            "rebuild",
+            &pod,
+            "--yes",
+            PATIENT,
+            accepted.context("the words that accept it")?,
+        ],
+    )?;
     Ok(began.elapsed())
 }
 
@@ -80,23 +134,47 @@ pub fn lost_volume(stage: &Stage) -> Result<()> {
     std::thread::sleep(Duration::from_secs(2));
     let off = stage.faults.power_off(&node)?;
     wait_until("Kubernetes knows", Duration::from_secs(90), || {
-        let ready = ["-o", "jsonpath={.status.conditions[?(@.type=='Ready')].status}"];
-        let ready = stage.cluster.kubectl(&[&["get", "pod", &pod], &ready[..]].concat())?;
+        let ready = [
+            "-o",
+            "jsonpath={.status.conditions[?(@.type=='Ready')].status}",
+        ];
+        let ready = stage
+            .cluster
+            .kubectl(&[&["get", "pod", &pod], &ready[..]].concat())?;
         ensure!(ready == "False", "Ready is {ready}");
         Ok(())
     })?;
-    let moved = done(stage, &["switchover", "db", "--to", &to, "--yes", PATIENT], 0)?;
-    ensure!(says(&moved, &format!("{pod} does not respond")), "{}", told(&moved));
+    let moved = done(
+        stage,
+        &["switchover", "db", "--to", &to, "--yes", PATIENT],
+        0,
+    )?;
+    ensure!(
+        says(&moved, &format!("{pod} does not respond")),
+        "{}",
+        told(&moved)
+    );
     stage.cluster.kubectl(&["delete", "node", &node])?;
     let began = Instant::now();
-    done(stage, &["rebuild", &pod, "--new-volume", "--yes", PATIENT], 0)?;
+    done(
+        stage,
+        &["rebuild", &pod, "--new-volume", "--yes", PATIENT],
+        0,
+    )?;
     let took = began.elapsed();
-    ensure!(stage.cluster.pod(replica)?.node()? != node, "it is on the node that is off");
+    ensure!(
+        stage.cluster.pod(replica)?.node()? != node,
+        "it is on the node that is off"
+    );
     whole(
         stage,
         writers,
         leader,
-        ("the node of a replica is gone, and with it its volume", "`rebuild --new-volume` made it anew on another node", took),
+        (
+            "the node of a replica is gone, and with it its volume",
+            "`rebuild --new-volume` made it anew on another node",
+            took,
+        ),
     )?;
     off.heal()
 }
@@ -105,31 +183,52 @@ pub fn lost_volume(stage: &Stage) -> Result<()> {
 /// no client can write.
 pub fn holds_a_switchover_up(stage: &Stage) -> Result<()> {
     let next = (primary(stage)? + 1) % 3;
-    held_up(stage, &json!({ "spec": { "replication": { "primary": { "podIndex": next } } } }))
+    held_up(
+        stage,
+        &json!({ "spec": { "replication": { "primary": { "podIndex": next } } } }),
+    )
 }
 
 /// The same when new pods are rolled out: the operator moves the primary before its pod is replaced.
 pub fn holds_an_update_up(stage: &Stage) -> Result<()> {
-    held_up(stage, &json!({ "spec": { "podMetadata": { "annotations": { "trial": "update" } } } }))
+    held_up(
+        stage,
+        &json!({ "spec": { "podMetadata": { "annotations": { "trial": "update" } } } }),
+    )
 }
 
 /// The same while the operator has nothing to do: `status` names the command, and the operator keeps running meanwhile.
 pub fn follows_the_wrong_server(stage: &Stage) -> Result<()> {
     let (leader, pod) = astray(stage)?;
     let clients = Target::Service("db-primary".to_owned());
-    let writers = Writers::resting(&stage.cluster, &clients, 3, Duration::from_millis(40), &stage.folder.join("acknowledged"))?;
+    let writers = Writers::resting(
+        &stage.cluster,
+        &clients,
+        3,
+        Duration::from_millis(40),
+        &stage.folder.join("acknowledged"),
+    )?;
     std::thread::sleep(Duration::from_secs(2));
     let command = format!("rebuild {pod}");
-    stage.status(&Expected { exit: 3, codes: &["MDB335"], says: &[&command], ..Expected::default() })?;
+    stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB335"],
+        says: &[&command],
+        ..Expected::default()
+    })?;
     let began = Instant::now();
     done(stage, &["rebuild", &pod, "--yes", PATIENT], 0)?;
     let took = began.elapsed();
     stage.cluster.wait_healthy(SOON)?;
-    ensure!(primary(stage)? == leader, "the operator has moved the primary");
+    ensure!(
+        primary(stage)? == leader,
+        "the operator has moved the primary"
+    );
     let written = writers.stop()?;
     oracle::check(&stage.cluster, &written.acknowledged)?;
     stage.record(Record {
-        fault: "a replica follows the wrong server, and mariadb-operator does not notice".to_owned(),
+        fault: "a replica follows the wrong server, and mariadb-operator does not notice"
+            .to_owned(),
         did: "`rebuild` gave it a copy of the primary beside the working operator".to_owned(),
         took: Some(took),
         acknowledged: Some(written.acknowledged.rows()),
@@ -141,9 +240,15 @@ fn astray(stage: &Stage) -> Result<(u32, String)> {
     let leader = primary(stage)?;
     let (other, stray) = ((leader + 1) % 3, (leader + 2) % 3);
     let status = stage.cluster.sql(stray, "SHOW SLAVE STATUS")?;
-    let host = status.split('\t').nth(1).context("it replicates from no server")?;
+    let host = status
+        .split('\t')
+        .nth(1)
+        .context("it replicates from no server")?;
     let host = host.replacen(&format!("db-{leader}"), &format!("db-{other}"), 1);
-    stage.cluster.sql(stray, &format!("STOP SLAVE; CHANGE MASTER TO MASTER_HOST='{host}'; START SLAVE"))?;
+    stage.cluster.sql(
+        stray,
+        &format!("STOP SLAVE; CHANGE MASTER TO MASTER_HOST='{host}'; START SLAVE"),
+    )?;
     Ok((leader, format!("db-{stray}")))
 }
 
@@ -152,21 +257,56 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
     let (leader, pod) = astray(stage)?;
     let old = format!("db-{leader}");
     let clients = Target::Service("db-primary".to_owned());
-    let writers = Writers::resting(cluster, &clients, 3, Duration::from_millis(40), &stage.folder.join("acknowledged"))?;
+    let writers = Writers::resting(
+        cluster,
+        &clients,
+        3,
+        Duration::from_millis(40),
+        &stage.folder.join("acknowledged"),
+    )?;
     std::thread::sleep(Duration::from_secs(2));
-    cluster.kubectl(&["patch", "mariadb", "db", "--type=merge", "-p", &change.to_string()])?;
+    cluster.kubectl(&[
+        "patch",
+        "mariadb",
+        "db",
+        "--type=merge",
+        "-p",
+        &change.to_string(),
+    ])?;
     // In an update, the operator replaces the pods of the replicas first.
     wait_until("the primary is read-only", 3 * SOON, || {
-        ensure!(cluster.sql(leader, "SELECT @@read_only")? != "0", "it is writable");
+        ensure!(
+            cluster.sql(leader, "SELECT @@read_only")? != "0",
+            "it is writable"
+        );
         Ok(())
     })?;
     std::thread::sleep(Duration::from_secs(15));
-    ensure!(cluster.sql(leader, "SELECT @@read_only")? != "0", "the operator has not waited for {pod}");
+    ensure!(
+        cluster.sql(leader, "SELECT @@read_only")? != "0",
+        "the operator has not waited for {pod}"
+    );
     let refused = done(stage, &["rebuild", &pod, "--yes", PATIENT], 5)?;
-    ensure!(says(&refused, "MDB802") && says(&refused, "suspend db"), "{}", told(&refused));
+    ensure!(
+        says(&refused, "MDB802") && says(&refused, "suspend db"),
+        "{}",
+        told(&refused)
+    );
     let began = Instant::now();
     done(stage, &["suspend", "db", "--yes", PATIENT], 0)?;
-    done(stage, &["sql", "db", "--on", &old, "--write", "--execute", "SET GLOBAL read_only = OFF"], 0)?;
+    done(
+        stage,
+        &[
+            "sql",
+            "db",
+            "--on",
+            &old,
+            "--write",
+            "--execute",
+            "SET GLOBAL read_only = OFF",
+        ],
+        0,
+    )?;
     let writable = began.elapsed();
     done(stage, &["rebuild", &pod, "--yes", PATIENT], 0)?;
     done(stage, &["unsuspend", "db", "--yes", PATIENT], 0)?;
@@ -178,10 +318,25 @@ fn held_up(stage: &Stage, change: &Value) -> Result<()> {
     let took = began.elapsed();
     // mariadb-operator 25.10.4 leaves the old primary writable after its restart in an update.
     wait_until("the old primary has restarted", SOON, || {
-        ensure!(cluster.pod(leader)?.ready && cluster.source_of(leader)?.is_some(), "{old} is no replica yet");
+        ensure!(
+            cluster.pod(leader)?.ready && cluster.source_of(leader)?.is_some(),
+            "{old} is no replica yet"
+        );
         Ok(())
     })?;
-    done(stage, &["sql", "db", "--on", &old, "--write", "--execute", "SET GLOBAL read_only = ON"], 0)?;
+    done(
+        stage,
+        &[
+            "sql",
+            "db",
+            "--on",
+            &old,
+            "--write",
+            "--execute",
+            "SET GLOBAL read_only = ON",
+        ],
+        0,
+    )?;
     cluster.wait_healthy(SOON)?;
     let written = writers.stop()?;
     oracle::check(cluster, &written.acknowledged)?;

@@ -17,7 +17,9 @@ use crate::permissions::by_the_page;
 use crate::stage::{SOON, Stage};
 use crate::upgrade::PATIENT;
 
-const RESTORE: [&str; 7] = ["restore", "db", "--method", "physical", "--yes", PATIENT, "--from"];
+const RESTORE: [&str; 7] = [
+    "restore", "db", "--method", "physical", "--yes", PATIENT, "--from",
+];
 
 fn restore<'a>(from: &[&'a str]) -> Vec<&'a str> {
     [&RESTORE, from].concat()
@@ -25,7 +27,11 @@ fn restore<'a>(from: &[&'a str]) -> Vec<&'a str> {
 
 /// The ordinal of a server that accepts writes.
 pub fn writable(stage: &Stage) -> Result<u32> {
-    if stage.cluster.shape.kind == Kind::Replication { crate::switchover::primary(stage) } else { Ok(0) }
+    if stage.cluster.shape.kind == Kind::Replication {
+        crate::switchover::primary(stage)
+    } else {
+        Ok(0)
+    }
 }
 
 /// Writers write until the servers stop. The backup is restored, and then the archive of what it replaced.
@@ -36,8 +42,17 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
         primary,
         &format!("CREATE EVENT {DATABASE}.tidy ON SCHEDULE EVERY 1 YEAR DO DO 0; CREATE USER app IDENTIFIED BY 'old'"),
     )?;
-    done(stage, &["backup", "create", "db", "--method", "physical", "--to", "physical", PATIENT], 0)?;
-    cluster.sql(primary, "CREATE DATABASE later; ALTER USER app IDENTIFIED BY 'new'")?;
+    done(
+        stage,
+        &[
+            "backup", "create", "db", "--method", "physical", "--to", "physical", PATIENT,
+        ],
+        0,
+    )?;
+    cluster.sql(
+        primary,
+        "CREATE DATABASE later; ALTER USER app IDENTIFIED BY 'new'",
+    )?;
     let began = Instant::now();
     let (ended, written) = thread::scope(|scope| {
         let restoring = scope.spawn(|| done(stage, &restore(&["physical"]), 0));
@@ -49,7 +64,10 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
     });
     let (ended, written, took) = (ended?, written?.acknowledged, began.elapsed());
     serves(stage, &first)?;
-    ensure!(oracle::check(cluster, &written).is_err(), "nothing was restored");
+    ensure!(
+        oracle::check(cluster, &written).is_err(),
+        "nothing was restored"
+    );
     for ordinal in 0..cluster.shape.members {
         let found = cluster.sql(
             ordinal,
@@ -61,8 +79,11 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
             "later database, new password, event on db-{ordinal}: {found}"
         );
     }
-    let archive =
-        ended.stdout.split([' ', '\n', '.', ',']).find(|word| word.starts_with("pvc/")).with_context(|| told(&ended))?;
+    let archive = ended
+        .stdout
+        .split([' ', '\n', '.', ','])
+        .find(|word| word.starts_with("pvc/"))
+        .with_context(|| told(&ended))?;
     done(stage, &restore(&[archive]), 0)?;
     serves(stage, &written)?;
     ensure!(cluster.sql(primary, "SELECT status FROM mysql.event")? == "ENABLED");
@@ -78,21 +99,50 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
 /// A snapshot under load is restored, up to the second before a table was dropped if there is a binary log.
 pub fn snapshot(stage: &Stage) -> Result<()> {
     let (cluster, primary, place) = (&stage.cluster, writable(stage)?, "volumesnapshot/monday");
-    let run =
-        |args: &[&str]| if cluster.shape.source == Source::Operator { done(stage, args, 0) } else { by_the_page(stage, args) };
+    let run = |args: &[&str]| {
+        if cluster.shape.source == Source::Operator {
+            done(stage, args, 0)
+        } else {
+            by_the_page(stage, args)
+        }
+    };
     let (writers, first) = writing(stage)?;
     run(&["backup", "create", "db", "--to", place, PATIENT])?;
-    ensure!(says(&run(&["backup", "list", "volumesnapshot/"])?, "monday"));
+    ensure!(says(
+        &run(&["backup", "list", "volumesnapshot/"])?,
+        "monday"
+    ));
     thread::sleep(Duration::from_secs(1));
     let written = writers.stop()?;
     let at = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
-    ensure!(says(&run(&["backup", "verify", place, "--level", "start"])?, "without an error"));
+    ensure!(says(
+        &run(&["backup", "verify", place, "--level", "start"])?,
+        "without an error"
+    ));
     cluster.sql(primary, &format!("DROP TABLE {DATABASE}.w0"))?;
-    let (has_log, shown) = (cluster.sql(primary, "SELECT @@log_bin")? == "1", run(&["backup", "show", "db", PATIENT])?);
-    ensure!(says(&shown, "until now can be restored") == has_log, "{}", told(&shown));
+    let (has_log, shown) = (
+        cluster.sql(primary, "SELECT @@log_bin")? == "1",
+        run(&["backup", "show", "db", PATIENT])?,
+    );
+    ensure!(
+        says(&shown, "until now can be restored") == has_log,
+        "{}",
+        told(&shown)
+    );
     let began = Instant::now();
-    run(&if has_log { restore(&[place, "--to-time", &at]) } else { restore(&[place]) })?;
-    let (took, rows) = (began.elapsed(), if has_log { &written.acknowledged } else { &first });
+    run(&if has_log {
+        restore(&[place, "--to-time", &at])
+    } else {
+        restore(&[place])
+    })?;
+    let (took, rows) = (
+        began.elapsed(),
+        if has_log {
+            &written.acknowledged
+        } else {
+            &first
+        },
+    );
     serves(stage, rows)?;
     stage.record(Record {
         fault: "a table is dropped after a snapshot".to_owned(),
@@ -110,10 +160,27 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
     let cluster = &stage.cluster;
     create_claim(stage, "rescue")?;
     let written = writing(stage)?.0.stop()?.acknowledged;
-    done(stage, &["backup", "create", "db", "--method", "physical", "--to", "pvc/rescue/monday", PATIENT], 0)?;
+    done(
+        stage,
+        &[
+            "backup",
+            "create",
+            "db",
+            "--method",
+            "physical",
+            "--to",
+            "pvc/rescue/monday",
+            PATIENT,
+        ],
+        0,
+    )?;
     let datadir = cluster.sql(0, "SELECT @@datadir")?;
     for ordinal in 0..cluster.shape.members {
-        let ended = cluster.exec(ordinal, &format!("cd {datadir} && rm ibdata1 && echo damaged >ibdata1"), "")?;
+        let ended = cluster.exec(
+            ordinal,
+            &format!("cd {datadir} && rm ibdata1 && echo damaged >ibdata1"),
+            "",
+        )?;
         ensure!(ended.code == Some(0), "{}", told(&ended));
     }
     stage.faults.kill_servers(&cluster.pods()?)?;
@@ -121,18 +188,26 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
         // No file can be read in a container that waits for its restart, so nothing shows the kind of cluster.
         wait_until("every container waits for its restart", 3 * SOON, || {
             let pods = cluster.pods()?;
-            ensure!(pods.iter().all(|pod| pod.container.contains("CrashLoopBackOff")), "{pods:?}");
+            ensure!(
+                pods.iter()
+                    .all(|pod| pod.container.contains("CrashLoopBackOff")),
+                "{pods:?}"
+            );
             Ok(())
         })?;
     }
     let began = Instant::now();
     kill_when(stage, &restore(&["pvc/rescue/monday"]), |set, pods| {
-        set["spec"]["replicas"] == 0 && ["db-0-drill", "db-0-store"].iter().all(|job| pods.iter().any(|pod| pod.starts_with(job)))
+        set["spec"]["replicas"] == 0
+            && ["db-0-drill", "db-0-store"]
+                .iter()
+                .all(|job| pods.iter().any(|pod| pod.starts_with(job)))
     })?;
     done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
     serves(stage, &written)?;
     stage.record(Record {
-        fault: "the files of all servers are damaged, and the plugin is killed during the restore".to_owned(),
+        fault: "the files of all servers are damaged, and the plugin is killed during the restore"
+            .to_owned(),
         did: "`operation resume` completed the restore".to_owned(),
         took: Some(began.elapsed()),
         acknowledged: Some(written.rows()),
@@ -142,7 +217,13 @@ pub fn destroyed(stage: &Stage) -> Result<()> {
 /// The plugin is killed while it archives the old data.
 pub fn aborted(stage: &Stage) -> Result<()> {
     let (writers, _) = writing(stage)?;
-    done(stage, &["backup", "create", "db", "--method", "physical", "--to", "physical", PATIENT], 0)?;
+    done(
+        stage,
+        &[
+            "backup", "create", "db", "--method", "physical", "--to", "physical", PATIENT,
+        ],
+        0,
+    )?;
     let claims = || stage.cluster.kubectl(&["get", "pvc", "-o", "name"]);
     let before = claims()?;
     kill_when(stage, &restore(&["physical"]), |set, pods| {
@@ -154,24 +235,62 @@ pub fn aborted(stage: &Stage) -> Result<()> {
         ensure!(claims()? == before, "{}", claims()?);
         Ok(())
     })?;
-    stage.said("the plugin is killed after it has stopped the servers", "`operation abort` started them on their old data")
+    stage.said(
+        "the plugin is killed after it has stopped the servers",
+        "`operation abort` started them on their old data",
+    )
 }
 
 /// A dump that `kubectl exec` has cut between two statements is not restored. A whole one is, also of a single database.
 pub fn dump_by_hand(stage: &Stage) -> Result<()> {
     let written = writing(stage)?.0.stop()?.acknowledged;
-    let dump = stage.cluster.exec(0, "MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot --all-databases", "")?.stdout;
-    let single = stage.cluster.exec(0, &format!("MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot {DATABASE}"), "")?.stdout;
+    let dump = stage
+        .cluster
+        .exec(
+            0,
+            "MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot --all-databases",
+            "",
+        )?
+        .stdout;
+    let single = stage
+        .cluster
+        .exec(
+            0,
+            &format!("MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot {DATABASE}"),
+            "",
+        )?
+        .stdout;
     fs::write(stage.folder.join("whole.sql"), single)?;
-    fs::write(stage.folder.join("cut.sql"), dump.split_once("-- Dumping data for table `w2`").context("no dump")?.0)?;
-    let refused = done(stage, &["restore", "db", "--from", "cut.sql", "--yes", PATIENT], 1)?;
+    fs::write(
+        stage.folder.join("cut.sql"),
+        dump.split_once("-- Dumping data for table `w2`")
+            .context("no dump")?
+            .0,
+    )?;
+    let refused = done(
+        stage,
+        &["restore", "db", "--from", "cut.sql", "--yes", PATIENT],
+        1,
+    )?;
     ensure!(refused.stderr.contains("incomplete"), "{}", told(&refused));
     oracle::check(&stage.cluster, &written)?;
     stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
-    ensure!(std::process::Command::new("gzip").arg(stage.folder.join("whole.sql")).status()?.success());
-    done(stage, &["restore", "db", "--from", "whole.sql.gz", "--yes", PATIENT], 0)?;
+    ensure!(
+        std::process::Command::new("gzip")
+            .arg(stage.folder.join("whole.sql"))
+            .status()?
+            .success()
+    );
+    done(
+        stage,
+        &["restore", "db", "--from", "whole.sql.gz", "--yes", PATIENT],
+        0,
+    )?;
     oracle::check(&stage.cluster, &written)?;
-    stage.said("a dump of another program ends between two statements", "it is incomplete, and is not restored")
+    stage.said(
+        "a dump of another program ends between two statements",
+        "it is incomplete, and is not restored",
+    )
 }
 
 /// The cluster is healthy with these rows, and nothing of the temporary server remains.
@@ -181,16 +300,32 @@ fn serves(stage: &Stage, rows: &Acknowledged) -> Result<()> {
     oracle::check(cluster, rows)?;
     for ordinal in 0..cluster.shape.members {
         ensure!(
-            cluster.sql(ordinal, "SELECT COUNT(*) FROM mysql.user WHERE User = 'kubectl-mariadb'")? == "0",
+            cluster.sql(
+                ordinal,
+                "SELECT COUNT(*) FROM mysql.user WHERE User = 'kubectl-mariadb'"
+            )? == "0",
             "an account without a password"
         );
         let probe = "file=/var/lib/mysql/.my-healthcheck.cnf; [ ! -f $file ] || mariadb --defaults-extra-file=$file -e 'DO 0'";
         let ended = cluster.exec(ordinal, probe, "")?;
-        ensure!(!ended.stderr.contains("Access denied"), "the probes of db-{ordinal}: {}", told(&ended));
+        ensure!(
+            !ended.stderr.contains("Access denied"),
+            "the probes of db-{ordinal}: {}",
+            told(&ended)
+        );
     }
-    wait_until("the staging PVC is gone, and status finds no error", SOON, || {
-        ensure!(!cluster.kubectl(&["get", "pvc", "-o", "name"])?.contains("-restore-"), "it exists");
-        done(stage, &["status", "db", PATIENT], 0).map(drop)
-    })
+    wait_until(
+        "the staging PVC is gone, and status finds no error",
+        SOON,
+        || {
+            ensure!(
+                !cluster
+                    .kubectl(&["get", "pvc", "-o", "name"])?
+                    .contains("-restore-"),
+                "it exists"
+            );
+            done(stage, &["status", "db", PATIENT], 0).map(drop)
+        },
+    )
     .map(drop)
 }

@@ -23,13 +23,31 @@ pub fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<Ended> {
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let began = Instant::now();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
-    ensure!(ended.code == Some(exit), "{args:?}: exit {:?}\n{}{}", ended.code, ended.stdout, ended.stderr);
-    eprintln!("         {} in {:.1} s", args[..4.min(args.len())].join(" "), began.elapsed().as_secs_f32());
+    ensure!(
+        ended.code == Some(exit),
+        "{args:?}: exit {:?}\n{}{}",
+        ended.code,
+        ended.stdout,
+        ended.stderr
+    );
+    eprintln!(
+        "         {} in {:.1} s",
+        args[..4.min(args.len())].join(" "),
+        began.elapsed().as_secs_f32()
+    );
     Ok(ended)
 }
 
 pub fn scale(stage: &Stage, replicas: u32, more: &[&str], exit: i32) -> Result<Ended> {
-    let ended = plugin(stage, &[&["scale", "db", "--replicas", &replicas.to_string(), "-y"], more].concat(), exit)?;
+    let ended = plugin(
+        stage,
+        &[
+            &["scale", "db", "--replicas", &replicas.to_string(), "-y"],
+            more,
+        ]
+        .concat(),
+        exit,
+    )?;
     if exit == 0 {
         whole(stage, replicas)?;
     }
@@ -38,7 +56,11 @@ pub fn scale(stage: &Stage, replicas: u32, more: &[&str], exit: i32) -> Result<E
 
 /// The output contains `words`, however its lines are broken.
 pub fn says(ended: &Ended, words: &str) -> Result<()> {
-    let told = ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    let told = ended
+        .stdout
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     ensure!(told.contains(words), "it does not say {words:?}: {told}");
     Ok(())
 }
@@ -47,7 +69,10 @@ pub fn says(ended: &Ended, words: &str) -> Result<()> {
 fn whole(stage: &Stage, members: u32) -> Result<()> {
     stage.cluster.with_members(members).wait_healthy(SOON)?;
     let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
-    ensure!(journal["data"]["current"].is_null(), "the journal is not closed: {journal:#}");
+    ensure!(
+        journal["data"]["current"].is_null(),
+        "the journal is not closed: {journal:#}"
+    );
     nothing_left(stage)
 }
 
@@ -59,13 +84,24 @@ fn claim(stage: &Stage, ordinal: u32) -> String {
 pub fn kept(stage: &Stage, ordinal: u32) -> Result<String> {
     let claim = stage.cluster.get(&claim(stage, ordinal))?;
     let metadata = &claim["metadata"];
-    ensure!(metadata["deletionTimestamp"].is_null() && metadata["ownerReferences"].is_null(), "it goes: {metadata:#}");
-    metadata["uid"].as_str().map(str::to_owned).context("a claim has a uid")
+    ensure!(
+        metadata["deletionTimestamp"].is_null() && metadata["ownerReferences"].is_null(),
+        "it goes: {metadata:#}"
+    );
+    metadata["uid"]
+        .as_str()
+        .map(str::to_owned)
+        .context("a claim has a uid")
 }
 
 /// Deletes volumes of former members: the next trial begins without them.
 pub fn forget(stage: &Stage, ordinals: &[u32]) -> Result<()> {
-    ordinals.iter().try_for_each(|ordinal| stage.cluster.kubectl(&["delete", &claim(stage, *ordinal), "--wait=true"]).map(drop))
+    ordinals.iter().try_for_each(|ordinal| {
+        stage
+            .cluster
+            .kubectl(&["delete", &claim(stage, *ordinal), "--wait=true"])
+            .map(drop)
+    })
 }
 
 /// Runs `work` while writers write; then every acknowledged row is on every one of `members`.
@@ -76,9 +112,19 @@ pub fn written(
     work: impl FnOnce() -> Result<()>,
 ) -> Result<(Acknowledged, Duration)> {
     // A new replica applies with one thread what several writers write on the same two cores: it would never catch up.
-    let (writers, rest) = if stage.cluster.shape.kind == Kind::Replication { (1, 4) } else { (3, 0) };
+    let (writers, rest) = if stage.cluster.shape.kind == Kind::Replication {
+        (1, 4)
+    } else {
+        (3, 0)
+    };
     let rest = Duration::from_millis(rest);
-    let writers = Writers::resting(&stage.cluster, target, writers, rest, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::resting(
+        &stage.cluster,
+        target,
+        writers,
+        rest,
+        &stage.folder.join("acknowledged"),
+    )?;
     thread::sleep(Duration::from_secs(2));
     let began = Instant::now();
     work()?;
@@ -91,12 +137,20 @@ pub fn written(
         written.longest_gap.as_secs_f32(),
         written.errors
     );
-    ensure!(written.acknowledged.rows() > 100, "hardly a row was written: {written:?}");
+    ensure!(
+        written.acknowledged.rows() > 100,
+        "hardly a row was written: {written:?}"
+    );
     oracle::check(&stage.cluster.with_members(members), &written.acknowledged)?;
     Ok((written.acknowledged, took))
 }
 
-pub fn record(stage: &Stage, fault: &str, did: &str, (acknowledged, took): &(Acknowledged, Duration)) -> Result<()> {
+pub fn record(
+    stage: &Stage,
+    fault: &str,
+    did: &str,
+    (acknowledged, took): &(Acknowledged, Duration),
+) -> Result<()> {
     stage.record(Record {
         fault: fault.to_owned(),
         did: did.to_owned(),
@@ -112,19 +166,39 @@ pub fn out_and_in(stage: &Stage) -> Result<()> {
     let done = written(stage, &Target::Any, 3, || {
         scale(stage, 5, &[], 0)?;
         let before = [kept(stage, 3)?, kept(stage, 4)?];
-        says(&scale(stage, 3, &["--current-replicas", "5"], 0)?, "the volumes of db-3, db-4 are kept")?;
-        says(&scale(stage, 1, &[], 0)?, "the volumes of db-1, db-2, db-3, db-4 are kept")?;
+        says(
+            &scale(stage, 3, &["--current-replicas", "5"], 0)?,
+            "the volumes of db-3, db-4 are kept",
+        )?;
+        says(
+            &scale(stage, 1, &[], 0)?,
+            "the volumes of db-1, db-2, db-3, db-4 are kept",
+        )?;
         says(&scale(stage, 3, &[], 5)?, "MDB751")?;
         scale(stage, 3, &["--reuse-pvcs"], 0)?;
-        ensure!(before == [kept(stage, 3)?, kept(stage, 4)?], "other volumes");
+        ensure!(
+            before == [kept(stage, 3)?, kept(stage, 4)?],
+            "other volumes"
+        );
         scale(stage, 5, &["--prune-pvcs"], 0)?;
         let after = [kept(stage, 3)?, kept(stage, 4)?];
-        ensure!(before[0] != after[0] && before[1] != after[1], "the volumes are the old ones");
+        ensure!(
+            before[0] != after[0] && before[1] != after[1],
+            "the volumes are the old ones"
+        );
         scale(stage, 3, &[], 0).map(drop)
     })?;
-    ensure!(stage.cluster.pod(0)?.uid == uid && stage.wsrep(0)?.state_uuid == history, "db-0 was touched");
+    ensure!(
+        stage.cluster.pod(0)?.uid == uid && stage.wsrep(0)?.state_uuid == history,
+        "db-0 was touched"
+    );
     forget(stage, &[3, 4])?;
-    record(stage, "none: 3 to 5 to 3 to 1 to 3 to 5 to 3 members, while writers write", "one member at a time", &done)
+    record(
+        stage,
+        "none: 3 to 5 to 3 to 1 to 3 to 5 to 3 members, while writers write",
+        "one member at a time",
+        &done,
+    )
 }
 
 /// Row 23: a volume with more transactions than the members is named, and not deleted.
@@ -133,21 +207,42 @@ pub fn stale_volumes(stage: &Stage) -> Result<()> {
     scale(stage, 3, &[], 0)?;
     let before = kept(stage, 3)?;
     let abort = || plugin(stage, &["operation", "abort", "db", "-y"], 0).map(drop);
-    on_volume(stage, 3, "cp grastate.dat grastate.kept; sed -i 's/^seqno:.*/seqno:   900000000/' grastate.dat")?;
+    on_volume(
+        stage,
+        3,
+        "cp grastate.dat grastate.kept; sed -i 's/^seqno:.*/seqno:   900000000/' grastate.dat",
+    )?;
     for flag in ["--reuse-pvcs", "--prune-pvcs"] {
         says(&scale(stage, 4, &[flag], 5)?, "MDB753")?;
         abort()?;
     }
-    on_volume(stage, 3, "sed -i 's/^uuid:.*/uuid:    650ade90-e4f7-11f1-9ccc-d3c02d18f50e/' grastate.dat")?;
+    on_volume(
+        stage,
+        3,
+        "sed -i 's/^uuid:.*/uuid:    650ade90-e4f7-11f1-9ccc-d3c02d18f50e/' grastate.dat",
+    )?;
     says(&scale(stage, 4, &["--reuse-pvcs"], 5)?, "MDB752")?;
     abort()?;
     let refused = scale(stage, 4, &["--prune-pvcs"], 5)?;
-    let words = refused.stdout.split_whitespace().find(|word| word.starts_with("--accept-data-loss="));
-    let words = words.with_context(|| format!("no words: {}", refused.stdout))?.to_owned();
+    let words = refused
+        .stdout
+        .split_whitespace()
+        .find(|word| word.starts_with("--accept-data-loss="));
+    let words = words
+        .with_context(|| format!("no words: {}", refused.stdout))?
+        .to_owned();
     abort()?;
-    ensure!(words.contains("650ade90-e4f7-11f1-9ccc-d3c02d18f50e:900000000"), "{words}");
-    ensure!(kept(stage, 3)? == before && stage.cluster.pods()?.len() == 3, "the volume was touched");
-    let done = written(stage, &Target::Any, 4, || scale(stage, 4, &["--prune-pvcs", &words], 0).map(drop))?;
+    ensure!(
+        words.contains("650ade90-e4f7-11f1-9ccc-d3c02d18f50e:900000000"),
+        "{words}"
+    );
+    ensure!(
+        kept(stage, 3)? == before && stage.cluster.pods()?.len() == 3,
+        "the volume was touched"
+    );
+    let done = written(stage, &Target::Any, 4, || {
+        scale(stage, 4, &["--prune-pvcs", &words], 0).map(drop)
+    })?;
     ensure!(kept(stage, 3)? != before, "the volume is the old one");
     scale(stage, 3, &[], 0)?;
     forget(stage, &[3])?;
@@ -163,50 +258,94 @@ pub fn stale_volumes(stage: &Stage) -> Result<()> {
 pub fn when_scaled_delete(stage: &Stage) -> Result<()> {
     let policy = |value: &str| {
         let patch = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": value, "whenDeleted": "Retain"}}});
-        stage.cluster.kubectl(&["patch", "statefulset", "db", "--type=merge", "-p", &patch.to_string()])
+        stage.cluster.kubectl(&[
+            "patch",
+            "statefulset",
+            "db",
+            "--type=merge",
+            "-p",
+            &patch.to_string(),
+        ])
     };
     policy("Delete")?;
     let before = kept_of_member(stage, 2)?;
     let done = written(stage, &Target::Any, 3, || {
         scale(stage, 2, &[], 0)?;
-        ensure!(set(stage)?["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete", "the set is another one");
+        ensure!(
+            set(stage)?["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete",
+            "the set is another one"
+        );
         // Gives the controller time to act on the policy.
         thread::sleep(Duration::from_secs(15));
         ensure!(kept(stage, 2)? == before, "another volume");
         scale(stage, 3, &["--reuse-pvcs"], 0).map(drop)
     })?;
     policy("Retain")?;
-    record(stage, "none: whenScaled is Delete", "kept the volume of the member that left, and the policy", &done)
+    record(
+        stage,
+        "none: whenScaled is Delete",
+        "kept the volume of the member that left, and the policy",
+        &done,
+    )
 }
 
 /// As [`kept`], for a PVC that the set may own.
 fn kept_of_member(stage: &Stage, ordinal: u32) -> Result<String> {
     let claim = stage.cluster.get(&claim(stage, ordinal))?;
-    claim["metadata"]["uid"].as_str().map(str::to_owned).context("a claim has a uid")
+    claim["metadata"]["uid"]
+        .as_str()
+        .map(str::to_owned)
+        .context("a claim has a uid")
 }
 
 /// A new replica starts from a copy of another one while writers write, and is removed again.
 pub fn new_replica(stage: &Stage) -> Result<()> {
-    let done = written(stage, &Target::Pod(0), 4, || says(&scale(stage, 4, &[], 0)?, "db has 4 members"))?;
-    says(&scale(stage, 3, &[], 0)?, "db has 3 members; the volume of db-3 is kept")?;
+    let done = written(stage, &Target::Pod(0), 4, || {
+        says(&scale(stage, 4, &[], 0)?, "db has 4 members")
+    })?;
+    says(
+        &scale(stage, 3, &[], 0)?,
+        "db has 3 members; the volume of db-3 is kept",
+    )?;
     forget(stage, &[3])?;
-    record(stage, "none: a new replica, while writers write", "copied another one before it started", &done)
+    record(
+        stage,
+        "none: a new replica, while writers write",
+        "copied another one before it started",
+        &done,
+    )
 }
 
 /// Row 22 of replication: new replicas start from a copy of another one, or resume where they stopped, and the last one is removed while
 /// writers write.
 pub fn replicas_come_and_go(stage: &Stage) -> Result<()> {
-    let prune = || says(&plugin(stage, &["pvc", "prune", "db", "-y"], 0)?, "every member has all transactions of its log");
-    let out = written(stage, &Target::Pod(0), 5, || says(&scale(stage, 5, &[], 0)?, "db has 5 members"))?;
+    let prune = || {
+        says(
+            &plugin(stage, &["pvc", "prune", "db", "-y"], 0)?,
+            "every member has all transactions of its log",
+        )
+    };
+    let out = written(stage, &Target::Pod(0), 5, || {
+        says(&scale(stage, 5, &[], 0)?, "db has 5 members")
+    })?;
     let done = written(stage, &Target::Pod(0), 3, || {
-        says(&scale(stage, 3, &["--current-replicas", "5"], 0)?, "the volumes of db-3, db-4 are kept")?;
+        says(
+            &scale(stage, 3, &["--current-replicas", "5"], 0)?,
+            "the volumes of db-3, db-4 are kept",
+        )?;
         says(&scale(stage, 5, &[], 5)?, "MDB751")?;
         let before = [kept(stage, 3)?, kept(stage, 4)?];
         scale(stage, 5, &["--reuse-pvcs"], 0)?;
-        ensure!(before == [kept(stage, 3)?, kept(stage, 4)?], "other volumes");
+        ensure!(
+            before == [kept(stage, 3)?, kept(stage, 4)?],
+            "other volumes"
+        );
         scale(stage, 3, &[], 0)?;
         prune()?;
-        says(&scale(stage, 1, &[], 0)?, "db has 1 member; the volumes of db-1, db-2 are kept")?;
+        says(
+            &scale(stage, 1, &[], 0)?,
+            "db has 1 member; the volumes of db-1, db-2 are kept",
+        )?;
         says(&scale(stage, 3, &[], 5)?, "--replicas 3 --reuse-pvcs")?;
         scale(stage, 3, &["--reuse-pvcs"], 0)?;
         scale(stage, 2, &[], 0)?;
@@ -228,8 +367,13 @@ pub fn replicas_come_and_go(stage: &Stage) -> Result<()> {
 
 /// Row 23 of replication: the volume of a server that was primary for a moment, and has transactions that no other server has.
 pub fn former_primary(stage: &Stage) -> Result<()> {
-    stage.cluster.sql(2, "STOP SLAVE; SET GLOBAL read_only=0; CREATE DATABASE written_alone; SET GLOBAL read_only=1")?;
-    stage.cluster.kubectl(&["scale", "statefulset", "db", "--replicas=2"])?;
+    stage.cluster.sql(
+        2,
+        "STOP SLAVE; SET GLOBAL read_only=0; CREATE DATABASE written_alone; SET GLOBAL read_only=1",
+    )?;
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset", "db", "--replicas=2"])?;
     wait_until("db-2 is gone", SOON, || {
         let pods = stage.cluster.pods()?;
         ensure!(pods.len() == 2, "{pods:?}");
@@ -245,12 +389,24 @@ pub fn former_primary(stage: &Stage) -> Result<()> {
     says(&plugin(stage, &["pvc", "prune", "db", "-y"], 5)?, "0-102-")?;
     refused("--reuse-pvcs")?;
     let refused = refused("--prune-pvcs")?;
-    ensure!(kept(stage, 2)? == before && stage.cluster.pods()?.len() == 2, "the volume was touched");
-    let words = refused.stdout.split_whitespace().find(|word| word.starts_with("--accept-data-loss="));
-    let words = words.with_context(|| format!("no words: {}", refused.stdout))?.to_owned();
-    let done = written(stage, &Target::Pod(0), 3, || scale(stage, 3, &["--prune-pvcs", &words], 0).map(drop))?;
+    ensure!(
+        kept(stage, 2)? == before && stage.cluster.pods()?.len() == 2,
+        "the volume was touched"
+    );
+    let words = refused
+        .stdout
+        .split_whitespace()
+        .find(|word| word.starts_with("--accept-data-loss="));
+    let words = words
+        .with_context(|| format!("no words: {}", refused.stdout))?
+        .to_owned();
+    let done = written(stage, &Target::Pod(0), 3, || {
+        scale(stage, 3, &["--prune-pvcs", &words], 0).map(drop)
+    })?;
     ensure!(kept(stage, 2)? != before, "the volume is the old one");
-    let alone = stage.cluster.sql(2, "SHOW DATABASES LIKE 'written_alone'")?;
+    let alone = stage
+        .cluster
+        .sql(2, "SHOW DATABASES LIKE 'written_alone'")?;
     ensure!(alone.is_empty(), "it came back: {alone}");
     record(
         stage,
@@ -267,7 +423,13 @@ pub fn seeding_killed(stage: &Stage) -> Result<()> {
         says(&scale(stage, 3, &[], 5)?, "MDB701")?;
         plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
         whole(stage, 3)?;
-        let left = stage.cluster.kubectl(&["get", &claim(stage, 3), "--ignore-not-found", "-o", "name"])?;
+        let left = stage.cluster.kubectl(&[
+            "get",
+            &claim(stage, 3),
+            "--ignore-not-found",
+            "-o",
+            "name",
+        ])?;
         ensure!(left.is_empty(), "an unused volume is left: {left}");
         kill_in_seeding(stage)?;
         plugin(stage, &["operation", "resume", "db", "-y"], 0)?;
@@ -275,13 +437,32 @@ pub fn seeding_killed(stage: &Stage) -> Result<()> {
     })?;
     scale(stage, 3, &[], 0)?;
     forget(stage, &[3])?;
-    record(stage, "whoever seeds a new replica is killed, twice", "took it back once, and finished it once", &done)
+    record(
+        stage,
+        "whoever seeds a new replica is killed, twice",
+        "took it back once, and finished it once",
+        &done,
+    )
 }
 
 /// Starts the plugin, and kills it a while after the copy has begun.
 fn kill_in_seeding(stage: &Stage) -> Result<()> {
-    let args = ["scale", "db", "--replicas", "4", "-y", "-n", &stage.cluster.namespace, "--pod-timeout=15s"];
-    let mut plugin = stage.plugin.command(&args).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+    let args = [
+        "scale",
+        "db",
+        "--replicas",
+        "4",
+        "-y",
+        "-n",
+        &stage.cluster.namespace,
+        "--pod-timeout=15s",
+    ];
+    let mut plugin = stage
+        .plugin
+        .command(&args)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
     let reached = wait_until("a copy is taken", LIMIT, || {
         let pods = stage.cluster.kubectl(&[
             "get",
@@ -306,17 +487,34 @@ pub fn operated(stage: &Stage) -> Result<()> {
     says(&scale(stage, 4, &[], 5)?, "MDB776")?;
     model_of_backups(stage)?;
     let clients = Target::Service("db-primary".to_owned());
-    let uids = || (0..3).map(|ordinal| Ok(stage.cluster.pod(ordinal)?.uid)).collect::<Result<Vec<String>>>();
+    let uids = || {
+        (0..3)
+            .map(|ordinal| Ok(stage.cluster.pod(ordinal)?.uid))
+            .collect::<Result<Vec<String>>>()
+    };
     let before = uids()?;
     let out = written(stage, &clients, 4, || scale(stage, 4, &[], 0).map(drop))?;
-    ensure!(stage.cluster.get("pvc/db-pb-scaleout").is_err(), "the claim of the backup is left");
-    written(stage, &clients, 3, || says(&scale(stage, 3, &[], 0)?, "db has 3 members; the volume of db-3 is kept"))?;
+    ensure!(
+        stage.cluster.get("pvc/db-pb-scaleout").is_err(),
+        "the claim of the backup is left"
+    );
+    written(stage, &clients, 3, || {
+        says(
+            &scale(stage, 3, &[], 0)?,
+            "db has 3 members; the volume of db-3 is kept",
+        )
+    })?;
     kept(stage, 3)?;
     says(&scale(stage, 4, &[], 5)?, "MDB777")?;
     forget(stage, &[3])?;
     written(stage, &clients, 4, || scale(stage, 4, &[], 0).map(drop))?;
     ensure!(uids()? == before, "a pod that was to stay is another one");
-    record(stage, "none: mariadb-operator runs a replica more, one fewer, and one more", "one at a time by its object", &out)
+    record(
+        stage,
+        "none: mariadb-operator runs a replica more, one fewer, and one more",
+        "one at a time by its object",
+        &out,
+    )
 }
 
 /// The template for the backups from which mariadb-operator creates new replicas.
@@ -336,14 +534,19 @@ fn model_of_backups(stage: &Stage) -> Result<()> {
     // this only when it is created.
     let mut object = stage.cluster.get("mariadb.k8s.mariadb.com/db")?;
     object["spec"]["affinity"] = json!({"antiAffinityEnabled": false});
-    object["spec"]["replication"]["replica"]["bootstrapFrom"] = json!({"physicalBackupTemplateRef": {"name": "db-model"}});
-    stage.cluster.kubectl(&["delete", "mariadb.k8s.mariadb.com", "db", "--wait=true"])?;
+    object["spec"]["replication"]["replica"]["bootstrapFrom"] =
+        json!({"physicalBackupTemplateRef": {"name": "db-model"}});
+    stage
+        .cluster
+        .kubectl(&["delete", "mariadb.k8s.mariadb.com", "db", "--wait=true"])?;
     wait_until("its pods are gone", SOON * 2, || {
         let pods = stage.cluster.pods()?;
         ensure!(pods.is_empty(), "{pods:?}");
         Ok(())
     })?;
-    stage.cluster.kubectl(&["delete", "pvc", "--all", "--wait=true"])?;
+    stage
+        .cluster
+        .kubectl(&["delete", "pvc", "--all", "--wait=true"])?;
     let again = json!({
         "apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": {"name": "db"}, "spec": object["spec"],
     });
@@ -364,17 +567,39 @@ pub fn killed(stage: &Stage) -> Result<()> {
         scale(stage, 3, &[], 0)?;
         forget(stage, &[3, 4])?;
         kill_when(stage, 5, |replicas| replicas == 4)?;
-        says(&plugin(stage, &["operation", "abort", "db", "-y"], 0)?, "is kept")?;
+        says(
+            &plugin(stage, &["operation", "abort", "db", "-y"], 0)?,
+            "is kept",
+        )?;
         whole(stage, 3)
     })?;
     forget(stage, &[3])?;
-    record(stage, "whoever scales is killed, three times", "went on once, and was taken back twice", &done)
+    record(
+        stage,
+        "whoever scales is killed, three times",
+        "went on once, and was taken back twice",
+        &done,
+    )
 }
 
 /// Starts the plugin, and kills it up to four seconds after `is_so` holds: the name of the trial determines the moment.
 fn kill_when(stage: &Stage, to: u32, is_so: impl Fn(u64) -> bool) -> Result<()> {
-    let args = ["scale", "db", "--replicas", &to.to_string(), "-y", "-n", &stage.cluster.namespace, "--pod-timeout=15s"];
-    let mut plugin = stage.plugin.command(&args).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+    let args = [
+        "scale",
+        "db",
+        "--replicas",
+        &to.to_string(),
+        "-y",
+        "-n",
+        &stage.cluster.namespace,
+        "--pod-timeout=15s",
+    ];
+    let mut plugin = stage
+        .plugin
+        .command(&args)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
     let reached = wait_until("it is in the middle", LIMIT, || {
         let replicas = set(stage)?["spec"]["replicas"].as_u64().unwrap_or_default();
         ensure!(is_so(replicas), "replicas {replicas}");

@@ -51,22 +51,37 @@ impl Stage {
             Source::Bitnami => "Bitnami chart",
             Source::Plain(_) | Source::Habit(_) | Source::Mix(_) => "StatefulSet",
         };
-        let place =
-            Place { topology: format!("{:?}", shape.kind), source: source.to_owned(), version: shape.version.to_string() };
+        let place = Place {
+            topology: format!("{:?}", shape.kind),
+            source: source.to_owned(),
+            version: shape.version.to_string(),
+        };
         reliability::keep(&self.root, &self.trial, place, record)
     }
 
     /// Keeps the result of a trial of `status`: the first findings, as written. The last call of a trial.
     pub fn saw(&self, fault: &str, seen: &Seen) -> Result<()> {
-        let worrying = seen.findings().filter(|finding| finding["severity"] != "info").take(3);
-        let said = worrying.map(|finding| format!("{} {}", finding["code"], finding["summary"]).replace('"', ""));
-        self.said(fault, &format!("`status`: {}", said.collect::<Vec<_>>().join("; ")))
+        let worrying = seen
+            .findings()
+            .filter(|finding| finding["severity"] != "info")
+            .take(3);
+        let said = worrying
+            .map(|finding| format!("{} {}", finding["code"], finding["summary"]).replace('"', ""));
+        self.said(
+            fault,
+            &format!("`status`: {}", said.collect::<Vec<_>>().join("; ")),
+        )
     }
 
     /// Keeps the result of a trial that changed nothing.
     pub fn said(&self, fault: &str, said: &str) -> Result<()> {
         let (fault, did) = (fault.to_owned(), said.to_owned());
-        self.record(Record { fault, did, took: None, acknowledged: None })
+        self.record(Record {
+            fault,
+            did,
+            took: None,
+            acknowledged: None,
+        })
     }
 
     /// Runs `status` as the administrator and compares. It has a long pod timeout: the machine may be busy with other clusters.
@@ -84,7 +99,12 @@ impl Stage {
     }
 
     /// Waits until `is_so` holds for every member of `ordinals`.
-    pub fn wait_wsrep(&self, what: &str, ordinals: &[u32], is_so: impl Fn(&Wsrep) -> bool) -> Result<Duration> {
+    pub fn wait_wsrep(
+        &self,
+        what: &str,
+        ordinals: &[u32],
+        is_so: impl Fn(&Wsrep) -> bool,
+    ) -> Result<Duration> {
         wait_until(what, SOON, || {
             for ordinal in ordinals {
                 let wsrep = self.wsrep(*ordinal)?;
@@ -101,8 +121,13 @@ impl Stage {
         loop {
             // Depends on the SST method of the set.
             let copies = ["rsync", "mariadb-backup", "mariabackup"];
-            let both = possible.iter().flat_map(|donor| copies.map(|copy| (donor, copy)));
-            if let Some(paused) = both.into_iter().find_map(|(donor, copy)| self.faults.pause(donor, copy).ok()) {
+            let both = possible
+                .iter()
+                .flat_map(|donor| copies.map(|copy| (donor, copy)));
+            if let Some(paused) = both
+                .into_iter()
+                .find_map(|(donor, copy)| self.faults.pause(donor, copy).ok())
+            {
                 return Ok(paused);
             }
             ensure!(began.elapsed() < SOON, "no state transfer began");
@@ -120,12 +145,27 @@ pub fn compare(seen: &Seen, expected: &Expected<'_>) -> Result<()> {
     let mut wrong = Vec::new();
     for (form, ended) in [("table", &seen.table), ("json", &seen.structured)] {
         if ended.code != Some(expected.exit) {
-            wrong.push(format!("exit code {:?} of the {form} instead of {}", ended.code, expected.exit));
+            wrong.push(format!(
+                "exit code {:?} of the {form} instead of {}",
+                ended.code, expected.exit
+            ));
         }
     }
     let codes = seen.codes();
-    wrong.extend(expected.codes.iter().filter(|code| !codes.contains(**code)).map(|code| format!("no {code}")));
-    wrong.extend(expected.without.iter().filter(|code| codes.contains(**code)).map(|code| format!("a {code} too many")));
+    wrong.extend(
+        expected
+            .codes
+            .iter()
+            .filter(|code| !codes.contains(**code))
+            .map(|code| format!("no {code}")),
+    );
+    wrong.extend(
+        expected
+            .without
+            .iter()
+            .filter(|code| codes.contains(**code))
+            .map(|code| format!("a {code} too many")),
+    );
     wrong.extend(
         expected
             .says

@@ -23,21 +23,37 @@ const LIMIT: Duration = Duration::from_secs(900);
 /// rows of the others.
 pub fn would_lose(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
-    patch(stage, &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": "db-2"}}}))?;
+    patch(
+        stage,
+        &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": "db-2"}}}),
+    )?;
     let cut = fall_behind(stage)?;
     outage::kill(stage, &[0, 1, 2])?;
     cut.into_iter().try_for_each(Lasting::heal)?;
     let (took, recovered) = timed(|| run(stage, &["galera", "recover", "db", "-y"], 0))?;
     let said = recovered["said"].as_str().unwrap_or_default();
-    ensure!(said.contains("suspend mariadb-operator") && !said.contains("use db-2 as the bootstrap node"), "{recovered:#}");
+    ensure!(
+        said.contains("suspend mariadb-operator")
+            && !said.contains("use db-2 as the bootstrap node"),
+        "{recovered:#}"
+    );
     whole(stage, &history)?;
     for ordinal in 0..3 {
-        let rows = stage.cluster.sql(ordinal, "SELECT COUNT(*) FROM trial.ahead")?;
-        ensure!(rows.trim() == "20", "db-{ordinal} holds {rows} of 20 rows\n{recovered:#}");
+        let rows = stage
+            .cluster
+            .sql(ordinal, "SELECT COUNT(*) FROM trial.ahead")?;
+        ensure!(
+            rows.trim() == "20",
+            "db-{ordinal} holds {rows} of 20 rows\n{recovered:#}"
+        );
     }
     stage.record(Record {
-        fault: "forceClusterBootstrapInPod was left and names the member behind; all killed".to_owned(),
-        did: format!("suspended the operator, elected from all files, named that pod to it; {}", recovered["message"]),
+        fault: "forceClusterBootstrapInPod was left and names the member behind; all killed"
+            .to_owned(),
+        did: format!(
+            "suspended the operator, elected from all files, named that pod to it; {}",
+            recovered["message"]
+        ),
         took: Some(took),
         acknowledged: Some(20),
     })
@@ -51,11 +67,20 @@ pub fn chosen(stage: &Stage) -> Result<()> {
     cut.into_iter().try_for_each(Lasting::heal)?;
     let (took, bootstrapped) = timed(|| run(stage, &["galera", "bootstrap", "db-1", "-y"], 0))?;
     let said = bootstrapped["said"].as_str().unwrap_or_default();
-    ensure!(said.contains("suspend mariadb-operator") && said.contains("use db-1 as the bootstrap node"), "{bootstrapped:#}");
+    ensure!(
+        said.contains("suspend mariadb-operator")
+            && said.contains("use db-1 as the bootstrap node"),
+        "{bootstrapped:#}"
+    );
     whole(stage, &history)?;
     for ordinal in 0..3 {
-        let rows = stage.cluster.sql(ordinal, "SELECT COUNT(*) FROM trial.ahead")?;
-        ensure!(rows.trim() == "20", "db-{ordinal} holds {rows} of 20 rows\n{bootstrapped:#}");
+        let rows = stage
+            .cluster
+            .sql(ordinal, "SELECT COUNT(*) FROM trial.ahead")?;
+        ensure!(
+            rows.trim() == "20",
+            "db-{ordinal} holds {rows} of 20 rows\n{bootstrapped:#}"
+        );
     }
     stage.record(Record {
         fault: "one member cut off and behind, then all killed; the user chooses db-1 (`galera bootstrap`)".to_owned(),
@@ -75,7 +100,10 @@ pub fn left_alone(stage: &Stage) -> Result<()> {
     let written = writers.stop()?;
     stage.cluster.wait_healthy(SOON * 3)?;
     oracle::check(&stage.cluster, &written.acknowledged)?;
-    ensure!(!said(stage)?["suspend"].as_bool().unwrap_or(false), "it was suspended");
+    ensure!(
+        !said(stage)?["suspend"].as_bool().unwrap_or(false),
+        "it was suspended"
+    );
     stage.record(Record {
         fault: "all servers killed while writers write, no saved view left".to_owned(),
         did: "saw that the operator would choose right, and waited for it".to_owned(),
@@ -87,15 +115,37 @@ pub fn left_alone(stage: &Stage) -> Result<()> {
 /// Suspends the operator. `unsuspend` is refused while a forced bootstrap is set.
 pub fn suspend_and_unsuspend(stage: &Stage) -> Result<()> {
     run(stage, &["suspend", "db", "-y"], 0)?;
-    stage.status(&Expected { exit: 0, codes: &["MDB501"], ..Expected::default() })?;
-    ensure!(run(stage, &["suspend", "db", "-y"], 0)?["outcome"] == "nothingToDo", "it is suspended already");
-    patch(stage, &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": "db-1"}}}))?;
+    stage.status(&Expected {
+        exit: 0,
+        codes: &["MDB501"],
+        ..Expected::default()
+    })?;
+    ensure!(
+        run(stage, &["suspend", "db", "-y"], 0)?["outcome"] == "nothingToDo",
+        "it is suspended already"
+    );
+    patch(
+        stage,
+        &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": "db-1"}}}),
+    )?;
     let refused = run(stage, &["unsuspend", "db", "-y"], 5)?;
-    ensure!(refused["code"] == "MDB733" && refused.to_string().contains("db-1"), "{refused:#}");
+    ensure!(
+        refused["code"] == "MDB733" && refused.to_string().contains("db-1"),
+        "{refused:#}"
+    );
     ensure!(said(stage)?["suspend"] == true, "it was unsuspended");
-    patch(stage, &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": null}}}))?;
+    patch(
+        stage,
+        &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": null}}}),
+    )?;
     run(stage, &["unsuspend", "db", "-y"], 0)?;
-    stage.status(&Expected { exit: 0, without: &["MDB501"], ..Expected::default() }).map(drop)
+    stage
+        .status(&Expected {
+            exit: 0,
+            without: &["MDB501"],
+            ..Expected::default()
+        })
+        .map(drop)
 }
 
 /// Stopped under load and started again, with the operator suspended meanwhile.
@@ -105,7 +155,14 @@ pub fn stop_and_start(stage: &Stage) -> Result<()> {
     thread::sleep(Duration::from_secs(2));
     let began = Instant::now();
     run(stage, &["stop", "db", "-y"], 0)?;
-    ensure!(stage.cluster.kubectl(&["get", "pods", "-o", "name"])?.trim().is_empty(), "pods are left");
+    ensure!(
+        stage
+            .cluster
+            .kubectl(&["get", "pods", "-o", "name"])?
+            .trim()
+            .is_empty(),
+        "pods are left"
+    );
     let refused = run(stage, &["unsuspend", "db", "-y"], 5)?;
     ensure!(refused["code"] == "MDB733", "{refused:#}");
     run(stage, &["start", "db", "-y"], 0)?;
@@ -127,24 +184,49 @@ fn whole(stage: &Stage, history: &str) -> Result<()> {
     stage.cluster.wait_healthy(SOON)?;
     nothing_left(stage)?;
     let spec = said(stage)?;
-    ensure!(!spec["suspend"].as_bool().unwrap_or(false), "it is still suspended: {spec:#}");
+    ensure!(
+        !spec["suspend"].as_bool().unwrap_or(false),
+        "it is still suspended: {spec:#}"
+    );
     let force = &spec["galera"]["recovery"]["forceClusterBootstrapInPod"];
     ensure!(force.is_null(), "a forced bootstrap is left: {force}");
     for ordinal in 0..3 {
-        let ended = stage.cluster.exec(ordinal, "ls /etc/mysql/mariadb.conf.d", "")?;
-        ensure!(!ended.stdout.contains("1-bootstrap.cnf"), "db-{ordinal}: {}", ended.stdout);
-        let ended = stage.cluster.exec(ordinal, "cat /var/lib/mysql/grastate.dat", "")?;
-        ensure!(ended.stdout.contains("safe_to_bootstrap: 0"), "db-{ordinal}: {}", ended.stdout);
+        let ended = stage
+            .cluster
+            .exec(ordinal, "ls /etc/mysql/mariadb.conf.d", "")?;
+        ensure!(
+            !ended.stdout.contains("1-bootstrap.cnf"),
+            "db-{ordinal}: {}",
+            ended.stdout
+        );
+        let ended = stage
+            .cluster
+            .exec(ordinal, "cat /var/lib/mysql/grastate.dat", "")?;
+        ensure!(
+            ended.stdout.contains("safe_to_bootstrap: 0"),
+            "db-{ordinal}: {}",
+            ended.stdout
+        );
     }
     let now = stage.wsrep(0)?.state_uuid;
     ensure!(now == history, "the history was {history} and is {now}");
-    stage.status(&Expected { without: &["MDB501", "MDB505", "MDB507"], ..Expected::default() }).map(drop)
+    stage
+        .status(&Expected {
+            without: &["MDB501", "MDB505", "MDB507"],
+            ..Expected::default()
+        })
+        .map(drop)
 }
 
 /// Two writers.
 fn write(stage: &Stage) -> Result<Writers> {
     account(stage)?;
-    Writers::start(&stage.cluster, &Target::Any, 2, &stage.folder.join("acknowledged"))
+    Writers::start(
+        &stage.cluster,
+        &Target::Any,
+        2,
+        &stage.folder.join("acknowledged"),
+    )
 }
 
 /// The operator creates the account of the writers some time after the cluster is healthy.
@@ -162,9 +244,13 @@ pub fn account(stage: &Stage) -> Result<()> {
 /// Disconnects db-2 while the others write twenty rows.
 fn fall_behind(stage: &Stage) -> Result<Vec<Lasting>> {
     let pods = stage.cluster.pods()?;
-    let [a, b, c] = pods.as_slice() else { anyhow::bail!("three pods") };
+    let [a, b, c] = pods.as_slice() else {
+        anyhow::bail!("three pods")
+    };
     let cut = stage.faults.partition(&[a, b], &[c])?;
-    stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| wsrep.status == "Primary" && wsrep.size == 2)?;
+    stage.wait_wsrep("the majority goes on", &[0, 1], |wsrep| {
+        wsrep.status == "Primary" && wsrep.size == 2
+    })?;
     let mut writer = stage.cluster.connect(a)?;
     writer.query_drop("CREATE DATABASE IF NOT EXISTS trial")?;
     writer.query_drop("CREATE TABLE IF NOT EXISTS trial.ahead (id INT PRIMARY KEY)")?;
@@ -172,7 +258,10 @@ fn fall_behind(stage: &Stage) -> Result<Vec<Lasting>> {
         writer.query_drop(format!("REPLACE INTO trial.ahead VALUES ({id})"))?;
     }
     wait_until("both have all rows", SOON, || {
-        let [a, b] = [stage.wsrep(0)?.last_committed, stage.wsrep(1)?.last_committed];
+        let [a, b] = [
+            stage.wsrep(0)?.last_committed,
+            stage.wsrep(1)?.last_committed,
+        ];
         ensure!(a == b, "{a} and {b}");
         Ok(())
     })?;
@@ -181,10 +270,29 @@ fn fall_behind(stage: &Stage) -> Result<Vec<Lasting>> {
 
 /// The JSON document of a command, with its stderr as `said`.
 fn run(stage: &Stage, args: &[&str], exit: i32) -> Result<Value> {
-    let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s", "-o", "json"]].concat();
+    let args = [
+        args,
+        &[
+            "-n",
+            &stage.cluster.namespace,
+            "--pod-timeout=15s",
+            "-o",
+            "json",
+        ],
+    ]
+    .concat();
     let ended: Ended = stage.plugin.run_within(&args, LIMIT)?;
-    let told = || format!("{args:?}: exit {:?}\n{}{}", ended.code, ended.stdout, ended.stderr);
-    ensure!(ended.code == Some(exit), "exit {exit} was expected: {}", told());
+    let told = || {
+        format!(
+            "{args:?}: exit {:?}\n{}{}",
+            ended.code, ended.stdout, ended.stderr
+        )
+    };
+    ensure!(
+        ended.code == Some(exit),
+        "exit {exit} was expected: {}",
+        told()
+    );
     let mut document: Value = serde_json::from_str(&ended.stdout).with_context(told)?;
     document["said"] = json!(ended.stderr);
     Ok(document)
@@ -192,7 +300,17 @@ fn run(stage: &Stage, args: &[&str], exit: i32) -> Result<Value> {
 
 fn patch(stage: &Stage, spec: &Value) -> Result<()> {
     let patch = json!({"spec": spec}).to_string();
-    stage.cluster.kubectl(&["patch", "mariadb.k8s.mariadb.com", "db", "--type=merge", "-p", &patch]).map(drop)
+    stage
+        .cluster
+        .kubectl(&[
+            "patch",
+            "mariadb.k8s.mariadb.com",
+            "db",
+            "--type=merge",
+            "-p",
+            &patch,
+        ])
+        .map(drop)
 }
 
 /// `spec` of the cluster's `MariaDB` object.

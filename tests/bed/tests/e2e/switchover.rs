@@ -33,16 +33,34 @@ pub fn fifty_times(stage: &Stage) -> Result<()> {
 fn switched(stage: &Stage, times: u32) -> Result<()> {
     let is_operated = stage.cluster.shape.source == Source::Operator;
     // mariadb-operator makes the new primary writable before the replicas have their positions: clients have to use its Service.
-    let target = if is_operated { Target::Service("db-primary".to_owned()) } else { Target::Writable };
-    let writers = Writers::steady(&stage.cluster, &target, 3, REST, &stage.folder.join("acknowledged"))?;
+    let target = if is_operated {
+        Target::Service("db-primary".to_owned())
+    } else {
+        Target::Writable
+    };
+    let writers = Writers::steady(
+        &stage.cluster,
+        &target,
+        3,
+        REST,
+        &stage.folder.join("acknowledged"),
+    )?;
     let (mut gaps, began) = (Vec::new(), Instant::now());
     for number in 1..=times {
         let to = format!("db-{}", number % 3);
         std::thread::sleep(Duration::from_secs(1));
         let _ = writers.longest_gap();
         let args = ["switchover", "db", "--to", &to, "--yes", PATIENT];
-        let ended = if number == 1 && !is_operated { by_the_page(stage, &args)? } else { done(stage, &args, 0)? };
-        ensure!(says(&ended, &format!("{to} is the primary of db")), "{}", told(&ended));
+        let ended = if number == 1 && !is_operated {
+            by_the_page(stage, &args)?
+        } else {
+            done(stage, &args, 0)?
+        };
+        ensure!(
+            says(&ended, &format!("{to} is the primary of db")),
+            "{}",
+            told(&ended)
+        );
         std::thread::sleep(Duration::from_millis(300));
         gaps.push(writers.longest_gap());
     }
@@ -53,8 +71,15 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
     stage.status(&Expected::default())?;
     gaps.sort_unstable();
     let (median, longest) = (gaps[gaps.len() / 2], *gaps.last().context("a gap")?);
-    let figures = format!("writers waited {:.2} s (median), {:.2} s at most", median.as_secs_f32(), longest.as_secs_f32());
-    eprintln!("         {times} switchovers, {:.1} s each; {figures}", took.as_secs_f32());
+    let figures = format!(
+        "writers waited {:.2} s (median), {:.2} s at most",
+        median.as_secs_f32(),
+        longest.as_secs_f32()
+    );
+    eprintln!(
+        "         {times} switchovers, {:.1} s each; {figures}",
+        took.as_secs_f32()
+    );
     if !is_operated {
         led_by(stage, times % 3)?;
     }
@@ -70,18 +95,47 @@ fn switched(stage: &Stage, times: u32) -> Result<()> {
 pub fn compared(stage: &Stage) -> Result<()> {
     const ROUNDS: usize = 3;
     let is_operated = stage.cluster.shape.source == Source::Operator;
-    let target = Target::Service(if is_operated { "db-primary" } else { CLIENT_SERVICE }.to_owned());
+    let target = Target::Service(
+        if is_operated {
+            "db-primary"
+        } else {
+            CLIENT_SERVICE
+        }
+        .to_owned(),
+    );
     if is_operated {
         // The default of the operator; the other trials use a shorter one.
-        (0..3).try_for_each(|ordinal| stage.cluster.sql(ordinal, "SET GLOBAL rpl_semi_sync_master_timeout = 10000").map(drop))?;
+        (0..3).try_for_each(|ordinal| {
+            stage
+                .cluster
+                .sql(ordinal, "SET GLOBAL rpl_semi_sync_master_timeout = 10000")
+                .map(drop)
+        })?;
     }
     let (mut figures, mut rows) = (Vec::new(), 0);
     for with_plugin in [true, false].repeat(ROUNDS) {
-        let writers = Writers::steady(&stage.cluster, &target, 3, REST, &stage.folder.join("compared"))?;
+        let writers = Writers::steady(
+            &stage.cluster,
+            &target,
+            3,
+            REST,
+            &stage.folder.join("compared"),
+        )?;
         let old = primary(stage)?;
         let new = (old + 1) % 3;
         match (with_plugin, is_operated) {
-            (true, _) => drop(done(stage, &["switchover", "db", "--to", &format!("db-{new}"), "--yes", PATIENT], 0)?),
+            (true, _) => drop(done(
+                stage,
+                &[
+                    "switchover",
+                    "db",
+                    "--to",
+                    &format!("db-{new}"),
+                    "--yes",
+                    PATIENT,
+                ],
+                0,
+            )?),
             (false, true) => by_the_operator(stage, new)?,
             (false, false) => by_hand(stage, old, new)?,
         }
@@ -91,72 +145,157 @@ pub fn compared(stage: &Stage) -> Result<()> {
         oracle::check(&stage.cluster, &written.acknowledged)?;
         rows += written.acknowledged.rows();
         let way = if with_plugin { "with" } else { "without" };
-        let figure = format!("{way} the plugin {:.2} s", written.longest_gap.as_secs_f32());
+        let figure = format!(
+            "{way} the plugin {:.2} s",
+            written.longest_gap.as_secs_f32()
+        );
         eprintln!("         {figure}, errors {:?}", written.error_codes);
         figures.push(figure);
     }
-    let fault = "none: switchovers with and without the plugin, while writers use the Service".to_owned();
-    stage.record(Record { fault, did: figures.join(", "), took: None, acknowledged: Some(rows) })
+    let fault =
+        "none: switchovers with and without the plugin, while writers use the Service".to_owned();
+    stage.record(Record {
+        fault,
+        did: figures.join(", "),
+        took: None,
+        acknowledged: Some(rows),
+    })
 }
 
 /// The same order as a script of `kubectl` commands.
 fn by_hand(stage: &Stage, old: u32, new: u32) -> Result<()> {
     let cluster = &stage.cluster;
-    let password = cluster.exec(old, "printf %s \"$REPLICATION_PASSWORD\"", "")?.stdout;
+    let password = cluster
+        .exec(old, "printf %s \"$REPLICATION_PASSWORD\"", "")?
+        .stdout;
     let position = cluster.sql(old, "SET GLOBAL read_only = ON; SELECT @@gtid_binlog_pos")?;
-    ensure!(cluster.sql(new, &format!("SELECT MASTER_GTID_WAIT('{position}', 10)"))? == "0", "db-{new} did not catch up");
-    cluster.sql(new, "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = OFF")?;
-    let selector = json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": format!("db-{new}")}}});
-    cluster.kubectl(&["patch", "service", CLIENT_SERVICE, "-p", &selector.to_string()])?;
+    ensure!(
+        cluster.sql(new, &format!("SELECT MASTER_GTID_WAIT('{position}', 10)"))? == "0",
+        "db-{new} did not catch up"
+    );
+    cluster.sql(
+        new,
+        "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = OFF",
+    )?;
+    let selector =
+        json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": format!("db-{new}")}}});
+    cluster.kubectl(&[
+        "patch",
+        "service",
+        CLIENT_SERVICE,
+        "-p",
+        &selector.to_string(),
+    ])?;
     let follow = format!(
         "CHANGE MASTER TO MASTER_HOST='db-{new}.db', MASTER_USER='replication', MASTER_PASSWORD='{password}', MASTER_USE_GTID=slave_pos, \
          MASTER_CONNECT_RETRY=2, MASTER_SSL_VERIFY_SERVER_CERT=0; START SLAVE"
     );
-    cluster.sql(old, &format!("SET GLOBAL gtid_slave_pos = @@gtid_current_pos; {follow}"))?;
-    cluster.sql(3 - old - new, &format!("STOP SLAVE; {follow}")).map(drop)
+    cluster.sql(
+        old,
+        &format!("SET GLOBAL gtid_slave_pos = @@gtid_current_pos; {follow}"),
+    )?;
+    cluster
+        .sql(3 - old - new, &format!("STOP SLAVE; {follow}"))
+        .map(drop)
 }
 
 fn by_the_operator(stage: &Stage, new: u32) -> Result<()> {
-    let (object, change) = (stage.cluster.shape.target(), json!({"spec": {"replication": {"primary": {"podIndex": new}}}}));
-    stage.cluster.kubectl(&["patch", &object, "--type=merge", "-p", &change.to_string()])?;
-    let is_moved = || Ok(ensure!(stage.cluster.get(&object)?["status"]["currentPrimaryPodIndex"] == new, "not yet"));
+    let (object, change) = (
+        stage.cluster.shape.target(),
+        json!({"spec": {"replication": {"primary": {"podIndex": new}}}}),
+    );
+    stage
+        .cluster
+        .kubectl(&["patch", &object, "--type=merge", "-p", &change.to_string()])?;
+    let is_moved = || {
+        Ok(ensure!(
+            stage.cluster.get(&object)?["status"]["currentPrimaryPodIndex"] == new,
+            "not yet"
+        ))
+    };
     wait_until("the operator has moved the primary", SOON, is_moved).map(drop)
 }
 
 /// Two users choose different servers at the same time. Afterwards the pod of the old primary is replaced, and stays a replica.
 pub fn two_at_once(stage: &Stage) -> Result<()> {
-    let writers = Writers::steady(&stage.cluster, &Target::Writable, 3, REST, &stage.folder.join("two"))?;
+    let writers = Writers::steady(
+        &stage.cluster,
+        &Target::Writable,
+        3,
+        REST,
+        &stage.folder.join("two"),
+    )?;
     let old = primary(stage)?;
     let (pod, choices) = (format!("db-{old}"), [(old + 1) % 3, (old + 2) % 3]);
-    let start =
-        |to| begin(stage, &["switchover", "db", "--to", &format!("db-{to}"), "--expected-primary", &pod, "--yes", PATIENT]);
+    let start = |to| {
+        begin(
+            stage,
+            &[
+                "switchover",
+                "db",
+                "--to",
+                &format!("db-{to}"),
+                "--expected-primary",
+                &pod,
+                "--yes",
+                PATIENT,
+            ],
+        )
+    };
     let (mut one, mut other) = (start(choices[0])?, start(choices[1])?);
     let exits = [one.wait()?.code(), other.wait()?.code()];
-    ensure!(exits.contains(&Some(0)) && exits.contains(&Some(5)), "{exits:?}");
+    ensure!(
+        exits.contains(&Some(0)) && exits.contains(&Some(5)),
+        "{exits:?}"
+    );
     stage.cluster.kubectl(&["delete", "pod", &pod])?;
     let written = writers.stop()?;
     led_by(stage, choices[usize::from(exits[1] == Some(0))])?;
     oracle::check(&stage.cluster, &written.acknowledged)?;
-    stage
-        .said("two users run `switchover` at once; the old primary restarts", "one was refused; the old primary stayed a replica")
+    stage.said(
+        "two users run `switchover` at once; the old primary restarts",
+        "one was refused; the old primary stayed a replica",
+    )
 }
 
 /// The plugin is killed as soon as the old primary is read-only: `operation resume` finishes the switchover, `operation abort` reverts
 /// it.
 pub fn killed(stage: &Stage) -> Result<()> {
-    let writers = Writers::steady(&stage.cluster, &Target::Writable, 3, REST, &stage.folder.join("killed"))?;
+    let writers = Writers::steady(
+        &stage.cluster,
+        &Target::Writable,
+        3,
+        REST,
+        &stage.folder.join("killed"),
+    )?;
     let began = Instant::now();
-    for (number, way) in ["resume", "abort", "resume", "abort"].into_iter().enumerate() {
+    for (number, way) in ["resume", "abort", "resume", "abort"]
+        .into_iter()
+        .enumerate()
+    {
         let primary = primary(stage)?;
         let to = format!("db-{}", (primary + 1) % 3);
-        let is_closed =
-            |_: &Value, _: &[String]| stage.cluster.sql(primary, "SELECT @@read_only").is_ok_and(|value| value == "1");
-        kill_when(stage, &["switchover", "db", "--to", &to, "--yes", PATIENT], is_closed)?;
+        let is_closed = |_: &Value, _: &[String]| {
+            stage
+                .cluster
+                .sql(primary, "SELECT @@read_only")
+                .is_ok_and(|value| value == "1")
+        };
+        kill_when(
+            stage,
+            &["switchover", "db", "--to", &to, "--yes", PATIENT],
+            is_closed,
+        )?;
         done(stage, &["operation", way, "db", "--yes", PATIENT], 0)?;
         let now = self::primary(stage)?;
         led_by(stage, now)?;
-        eprintln!("         {number}: killed, then {way}: the primary was db-{primary} and is db-{now}");
-        ensure!(way == "abort" || now == (primary + 1) % 3, "it was not finished");
+        eprintln!(
+            "         {number}: killed, then {way}: the primary was db-{primary} and is db-{now}"
+        );
+        ensure!(
+            way == "abort" || now == (primary + 1) % 3,
+            "it was not finished"
+        );
     }
     let written = writers.stop()?;
     oracle::check(&stage.cluster, &written.acknowledged)?;
@@ -182,14 +321,21 @@ pub fn drained(stage: &Stage) -> Result<()> {
     });
     cluster.apply(&[service])?;
     let target = Target::Service("db-writer".to_owned());
-    let is_led =
-        || cluster.get("endpoints/db-writer").map(|found| found["subsets"][0]["addresses"][0]["targetRef"]["name"].clone());
-    wait_until("the Service leads to db-0", SOON, || is_led().and_then(|pod| Ok(ensure!(pod == "db-0", "{pod}"))))?;
+    let is_led = || {
+        cluster
+            .get("endpoints/db-writer")
+            .map(|found| found["subsets"][0]["addresses"][0]["targetRef"]["name"].clone())
+    };
+    wait_until("the Service leads to db-0", SOON, || {
+        is_led().and_then(|pod| Ok(ensure!(pod == "db-0", "{pod}")))
+    })?;
     let writers = Writers::steady(cluster, &target, 3, REST, &stage.folder.join("drained"))?;
     let old = cluster.pod(0)?;
     let (mut short, mut long) = (cluster.connect_writer(&old)?, cluster.connect_writer(&old)?);
     for (server, id) in [(&mut short, 1), (&mut long, 2)] {
-        server.query_drop(format!("CREATE TABLE IF NOT EXISTS {DATABASE}.held (id INT PRIMARY KEY)"))?;
+        server.query_drop(format!(
+            "CREATE TABLE IF NOT EXISTS {DATABASE}.held (id INT PRIMARY KEY)"
+        ))?;
         server.query_drop("START TRANSACTION")?;
         server.query_drop(format!("INSERT INTO {DATABASE}.held VALUES ({id})"))?;
     }
@@ -197,19 +343,55 @@ pub fn drained(stage: &Stage) -> Result<()> {
         thread::sleep(PATIENCE / 2);
         short.query_drop("COMMIT")
     });
-    let ended = done(stage, &["switchover", "db", "--to", "db-1", "--drain", "4s", "--yes", PATIENT], 0)?;
-    ensure!(says(&ended, "The client connections to db-0 were closed."), "{}", told(&ended));
-    commits.join().map_err(|_| anyhow!("the commit panicked"))?.context("a short transaction was not waited for")?;
-    ensure!(long.query_drop("COMMIT").is_err(), "a long transaction still has its connection");
-    let on = |ordinal| cluster.sql(ordinal, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'writer'");
-    wait_until("the writers are back", SOON, || on(1).and_then(|count| Ok(ensure!(count == "3", "{count} on db-1"))))?;
+    let ended = done(
+        stage,
+        &[
+            "switchover",
+            "db",
+            "--to",
+            "db-1",
+            "--drain",
+            "4s",
+            "--yes",
+            PATIENT,
+        ],
+        0,
+    )?;
+    ensure!(
+        says(&ended, "The client connections to db-0 were closed."),
+        "{}",
+        told(&ended)
+    );
+    commits
+        .join()
+        .map_err(|_| anyhow!("the commit panicked"))?
+        .context("a short transaction was not waited for")?;
+    ensure!(
+        long.query_drop("COMMIT").is_err(),
+        "a long transaction still has its connection"
+    );
+    let on = |ordinal| {
+        cluster.sql(
+            ordinal,
+            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE USER = 'writer'",
+        )
+    };
+    wait_until("the writers are back", SOON, || {
+        on(1).and_then(|count| Ok(ensure!(count == "3", "{count} on db-1")))
+    })?;
     ensure!(on(0)? == "0", "{} are left on db-0", on(0)?);
     let written = writers.stop()?;
     oracle::check(cluster, &written.acknowledged)?;
-    ensure!(cluster.sql(1, &format!("SELECT GROUP_CONCAT(id) FROM {DATABASE}.held"))? == "1", "only the short one was committed");
+    ensure!(
+        cluster.sql(1, &format!("SELECT GROUP_CONCAT(id) FROM {DATABASE}.held"))? == "1",
+        "only the short one was committed"
+    );
     stage.record(Record {
         fault: "none: the writers of a Galera cluster are moved to another member".to_owned(),
-        did: format!("closed their connections; writers waited {:.2} s at most", written.longest_gap.as_secs_f32()),
+        did: format!(
+            "closed their connections; writers waited {:.2} s at most",
+            written.longest_gap.as_secs_f32()
+        ),
         took: None,
         acknowledged: Some(written.acknowledged.rows()),
     })
@@ -238,23 +420,53 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
     let to = (old + 1) % 3;
     for (to, back) in [(to, old), (old, to)] {
         thread::sleep(Duration::from_secs(2));
-        done(stage, &["switchover", "db", "--to", &format!("db-{to}"), "--yes", PATIENT], 0)?;
+        done(
+            stage,
+            &[
+                "switchover",
+                "db",
+                "--to",
+                &format!("db-{to}"),
+                "--yes",
+                PATIENT,
+            ],
+            0,
+        )?;
         thread::sleep(Duration::from_secs(3));
-        let last = cluster.sql(to, &format!("SELECT by_server = @@server_id FROM {DATABASE}.ticks ORDER BY id DESC LIMIT 1"))?;
+        let last = cluster.sql(
+            to,
+            &format!(
+                "SELECT by_server = @@server_id FROM {DATABASE}.ticks ORDER BY id DESC LIMIT 1"
+            ),
+        )?;
         ensure!(last == "1", "the event does not run on db-{to}");
-        let status =
-            cluster.sql(back, &format!("SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_SCHEMA = '{DATABASE}'"))?;
-        ensure!(status == "SLAVESIDE_DISABLED", "the event is {status} on db-{back}");
+        let status = cluster.sql(
+            back,
+            &format!(
+                "SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_SCHEMA = '{DATABASE}'"
+            ),
+        )?;
+        ensure!(
+            status == "SLAVESIDE_DISABLED",
+            "the event is {status} on db-{back}"
+        );
         led_by(stage, to)?;
     }
     for ordinal in all {
-        let found = cluster.get(&format!("service/db-{ordinal}-external"))?["spec"]["selector"][pod].clone();
-        ensure!(found == format!("db-{ordinal}"), "db-{ordinal}-external leads to {found}");
+        let found = cluster.get(&format!("service/db-{ordinal}-external"))?["spec"]["selector"]
+            [pod]
+            .clone();
+        ensure!(
+            found == format!("db-{ordinal}"),
+            "db-{ordinal}-external leads to {found}"
+        );
     }
     cluster.sql(old, &format!("DROP EVENT {DATABASE}.tick"))?;
     stage.record(Record {
-        fault: "none: the primary runs a scheduled event, and every pod has a Service of its own".to_owned(),
-        did: "the event runs on the new primary only, and these Services stay as they are".to_owned(),
+        fault: "none: the primary runs a scheduled event, and every pod has a Service of its own"
+            .to_owned(),
+        did: "the event runs on the new primary only, and these Services stay as they are"
+            .to_owned(),
         took: None,
         acknowledged: None,
     })
@@ -262,7 +474,12 @@ pub fn events_and_services(stage: &Stage) -> Result<()> {
 
 /// The one server that accepts writes.
 pub fn primary(stage: &Stage) -> Result<u32> {
-    let writable = (0..3).filter(|ordinal| stage.cluster.sql(*ordinal, "SELECT @@read_only").is_ok_and(|value| value == "0"));
+    let writable = (0..3).filter(|ordinal| {
+        stage
+            .cluster
+            .sql(*ordinal, "SELECT @@read_only")
+            .is_ok_and(|value| value == "0")
+    });
     let writable: Vec<u32> = writable.collect();
     ensure!(writable.len() == 1, "writable: {writable:?}");
     Ok(writable[0])

@@ -19,24 +19,43 @@ use crate::upgrade::{PATIENT, led_by};
 
 fn writers(stage: &Stage) -> Result<Writers> {
     let service = Target::Service(CLIENT_SERVICE.to_owned());
-    Writers::steady(&stage.cluster, &service, 3, Duration::from_millis(20), &stage.folder.join("acknowledged"))
+    Writers::steady(
+        &stage.cluster,
+        &service,
+        3,
+        Duration::from_millis(20),
+        &stage.folder.join("acknowledged"),
+    )
 }
 
 fn switchover(stage: &Stage, to: &str, exit: i32) -> Result<Ended> {
-    done(stage, &["switchover", "db", "--to", to, "--yes", PATIENT], exit)
+    done(
+        stage,
+        &["switchover", "db", "--to", to, "--yes", PATIENT],
+        exit,
+    )
 }
 
 fn refused(stage: &Stage, to: &str, reason: &str) -> Result<Ended> {
     let ended = switchover(stage, to, 5)?;
-    ensure!(says(&ended, reason) && says(&ended, "Nothing was changed"), "{}", told(&ended));
+    ensure!(
+        says(&ended, reason) && says(&ended, "Nothing was changed"),
+        "{}",
+        told(&ended)
+    );
     Ok(ended)
 }
 
 /// Waits until a Service has exactly these endpoints.
 fn leads_to(stage: &Stage, service: &str, pods: &[&str]) -> Result<()> {
     let is_so = || {
-        let found =
-            stage.cluster.kubectl(&["get", "endpoints", service, "-o", "jsonpath={.subsets[*].addresses[*].targetRef.name}"])?;
+        let found = stage.cluster.kubectl(&[
+            "get",
+            "endpoints",
+            service,
+            "-o",
+            "jsonpath={.subsets[*].addresses[*].targetRef.name}",
+        ])?;
         let mut found: Vec<&str> = found.split_whitespace().collect();
         found.sort_unstable();
         Ok(ensure!(found == pods, "{service} leads to {found:?}"))
@@ -55,28 +74,49 @@ pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
     cluster.kubectl(&["label", "pod", "db-0", "role=primary"])?;
     cluster.kubectl(&["label", "pod", "db-1", "db-2", "role=replica"])?;
     let by_index = service("db-admin", "apps.kubernetes.io/pod-index", "0");
-    cluster.apply(&[service(CLIENT_SERVICE, "role", "primary"), service("db-read", "role", "replica"), by_index])?;
-    let password = cluster.exec(0, "printf %s \"$REPLICATION_PASSWORD\"", "")?.stdout;
+    cluster.apply(&[
+        service(CLIENT_SERVICE, "role", "primary"),
+        service("db-read", "role", "replica"),
+        by_index,
+    ])?;
+    let password = cluster
+        .exec(0, "printf %s \"$REPLICATION_PASSWORD\"", "")?
+        .stdout;
     let named = format!(
         "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL rpl_semi_sync_slave_enabled = ON; CHANGE MASTER 'Main-1' TO MASTER_HOST='db-0.db', \
          MASTER_USER='replication', MASTER_PASSWORD='{password}', MASTER_USE_GTID=slave_pos, MASTER_SSL_VERIFY_SERVER_CERT=0; START ALL SLAVES"
     );
-    [1, 2].into_iter().try_for_each(|replica| cluster.sql(replica, &named).map(drop))?;
+    [1, 2]
+        .into_iter()
+        .try_for_each(|replica| cluster.sql(replica, &named).map(drop))?;
     cluster.sql(0, "SET GLOBAL rpl_semi_sync_master_wait_point=AFTER_SYNC, GLOBAL rpl_semi_sync_master_timeout=600000")?;
     cluster.sql(0, "SET GLOBAL rpl_semi_sync_master_enabled = ON")?;
-    cluster.sql(0, &format!("SET gtid_domain_id = 7; CREATE TABLE {DATABASE}.other (id INT PRIMARY KEY)"))?;
+    cluster.sql(
+        0,
+        &format!("SET gtid_domain_id = 7; CREATE TABLE {DATABASE}.other (id INT PRIMARY KEY)"),
+    )?;
     let writers = writers(stage)?;
-    for (to, readers) in [(1, ["db-0", "db-2"]), (0, ["db-1", "db-2"]), (2, ["db-0", "db-1"])] {
+    for (to, readers) in [
+        (1, ["db-0", "db-2"]),
+        (0, ["db-1", "db-2"]),
+        (2, ["db-0", "db-1"]),
+    ] {
         let pod = format!("db-{to}");
         switchover(stage, &pod, 0)?;
         leads_to(stage, CLIENT_SERVICE, &[&pod])?;
         leads_to(stage, "db-admin", &[&pod])?;
         leads_to(stage, "db-read", &readers)?;
-        cluster.sql(to, &format!("SET gtid_domain_id = 7; INSERT INTO {DATABASE}.other VALUES ({to})"))?;
+        cluster.sql(
+            to,
+            &format!("SET gtid_domain_id = 7; INSERT INTO {DATABASE}.other VALUES ({to})"),
+        )?;
         let state = "SELECT CONCAT_WS(' ', @@rpl_semi_sync_master_wait_point, @@rpl_semi_sync_master_timeout, VARIABLE_VALUE) FROM \
                      information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'RPL_SEMI_SYNC_MASTER_STATUS'";
         let state = cluster.sql(to, state)?;
-        ensure!(state == "AFTER_SYNC 600000 ON", "semi-sync on {pod}: {state}");
+        ensure!(
+            state == "AFTER_SYNC 600000 ON",
+            "semi-sync on {pod}: {state}"
+        );
     }
     let paused = stage.faults.pause(&cluster.pod(2)?, "mariadbd")?;
     let ended = done(stage, &["failover", "db", "--yes"], 0)?;
@@ -89,17 +129,34 @@ pub fn labels_and_semi_sync(stage: &Stage) -> Result<()> {
         crate::replica::without_its_own(stage, 2)?;
     }
     oracle::check(cluster, &written.acknowledged)?;
-    stage.said("Services select a role; semi-sync, two domains, a named connection", "moved labels, selectors and semi-sync")
+    stage.said(
+        "Services select a role; semi-sync, two domains, a named connection",
+        "moved labels, selectors and semi-sync",
+    )
 }
 
 /// db-2 replicates by file and position, then with a delay, then from a second source as well.
 pub fn other_replicas(stage: &Stage) -> Result<()> {
     let (cluster, writers) = (&stage.cluster, writers(stage)?);
-    let change = |options: &str| cluster.sql(2, &format!("STOP SLAVE; CHANGE MASTER TO {options}; START SLAVE"));
+    let change = |options: &str| {
+        cluster.sql(
+            2,
+            &format!("STOP SLAVE; CHANGE MASTER TO {options}; START SLAVE"),
+        )
+    };
     change("MASTER_USE_GTID = no")?;
     let refusal = refused(stage, "db-1", "by file and position")?;
-    for command in refusal.stdout.lines().filter_map(|line| line.strip_prefix("  → kubectl mariadb ")) {
-        let ended = stage.plugin.run(&words(command).iter().map(String::as_str).collect::<Vec<_>>())?;
+    for command in refusal
+        .stdout
+        .lines()
+        .filter_map(|line| line.strip_prefix("  → kubectl mariadb "))
+    {
+        let ended = stage.plugin.run(
+            &words(command)
+                .iter()
+                .map(String::as_str)
+                .collect::<Vec<_>>(),
+        )?;
         ensure!(ended.code == Some(0), "{command}: {}", told(&ended));
     }
     change("MASTER_DELAY = 3600")?;
@@ -113,7 +170,10 @@ pub fn other_replicas(stage: &Stage) -> Result<()> {
     change("MASTER_DELAY = 0")?;
     cluster.wait_healthy(SOON)?;
 
-    let other = Cluster::create(&cluster.bed, Shape::new(Kind::Single, cluster.shape.version))?;
+    let other = Cluster::create(
+        &cluster.bed,
+        Shape::new(Kind::Single, cluster.shape.version),
+    )?;
     let result = second_source(stage, &other);
     other.delete()?;
     result?;
@@ -140,8 +200,12 @@ fn second_source(stage: &Stage, other: &Cluster) -> Result<()> {
     refused(stage, "db-2", "has 2 replication sources")?;
     switchover(stage, "db-0", 0)?;
     other.sql(0, "CREATE TABLE erp.later (id INT)")?;
-    wait_until("the second source still replicates", SOON, || cluster.sql(2, "SELECT * FROM erp.later").map(drop))?;
-    cluster.sql(2, "STOP SLAVE 'erp'; RESET SLAVE 'erp' ALL").map(drop)
+    wait_until("the second source still replicates", SOON, || {
+        cluster.sql(2, "SELECT * FROM erp.later").map(drop)
+    })?;
+    cluster
+        .sql(2, "STOP SLAVE 'erp'; RESET SLAVE 'erp' ALL")
+        .map(drop)
 }
 
 /// The scorecard names an open transaction and a backup; a locked table and a long statement are refused.
@@ -152,13 +216,19 @@ pub fn busy_primary(stage: &Stage) -> Result<()> {
     client.query_drop(format!("CREATE OR REPLACE TABLE {DATABASE}.busy (id INT)"))?;
     client.query_drop(format!("LOCK TABLES {DATABASE}.busy WRITE"))?;
     refused(stage, "db-1", "LOCK TABLES")?;
-    client.query_drop(format!("UNLOCK TABLES; BEGIN; INSERT INTO {DATABASE}.busy VALUES (1)"))?;
+    client.query_drop(format!(
+        "UNLOCK TABLES; BEGIN; INSERT INTO {DATABASE}.busy VALUES (1)"
+    ))?;
     backup.query_drop("BACKUP STAGE START")?;
     thread::sleep(Duration::from_secs(3));
     let plan = done(stage, &["switchover", "db", "--dry-run=server", PATIENT], 0)?;
-    for expected in
-        ["will be rolled back: connection", "BACKUP STAGE", "IO Yes, SQL Yes", "errant GTIDs none", "binary log begins"]
-    {
+    for expected in [
+        "will be rolled back: connection",
+        "BACKUP STAGE",
+        "IO Yes, SQL Yes",
+        "errant GTIDs none",
+        "binary log begins",
+    ] {
         ensure!(says(&plan, expected), "no {expected:?}: {}", told(&plan));
     }
     drop((client, backup));
@@ -167,7 +237,10 @@ pub fn busy_primary(stage: &Stage) -> Result<()> {
         thread::sleep(Duration::from_secs(5));
         refused(stage, "db-1", "`INSERT INTO …` has been running")
     })?;
-    stage.said("the primary has a locked table, a long statement, an open transaction, or a backup", "refused, or warned")
+    stage.said(
+        "the primary has a locked table, a long statement, an open transaction, or a backup",
+        "refused, or warned",
+    )
 }
 
 /// Without `gtid_strict_mode`, a rebuilt replica becomes the primary. Its binary log knows nothing of the first primary, whose transactions
@@ -176,23 +249,50 @@ pub fn rebuilt_primary(stage: &Stage) -> Result<()> {
     let (cluster, writers) = (&stage.cluster, writers(stage)?);
     switchover(stage, "db-1", 0)?;
     done(stage, &["rebuild", "db-2", "--yes", PATIENT], 0)?;
-    (0..3).try_for_each(|ordinal| cluster.sql(ordinal, "SET GLOBAL gtid_strict_mode = OFF").map(drop))?;
+    (0..3).try_for_each(|ordinal| {
+        cluster
+            .sql(ordinal, "SET GLOBAL gtid_strict_mode = OFF")
+            .map(drop)
+    })?;
     switchover(stage, "db-2", 0)?;
-    stage.status(&Expected { without: &["MDB341"], ..Expected::default() })?;
+    stage.status(&Expected {
+        without: &["MDB341"],
+        ..Expected::default()
+    })?;
     switchover(stage, "db-0", 0)?;
     cluster.sql(1, "CREATE DATABASE errant")?;
     refused(stage, "db-1", "db-1 has transactions that db-0 lacks")?;
-    let saved = done(stage, &["backup", "errant", "db-1", "--to", "errant.sql", PATIENT], 0)?;
-    ensure!(says(&saved, "Saved 1 transaction of db-1"), "{}", told(&saved));
+    let saved = done(
+        stage,
+        &["backup", "errant", "db-1", "--to", "errant.sql", PATIENT],
+        0,
+    )?;
+    ensure!(
+        says(&saved, "Saved 1 transaction of db-1"),
+        "{}",
+        told(&saved)
+    );
     cluster.sql(1, "FLUSH LOCAL BINARY LOGS; CREATE DATABASE later")?;
     // 10.11 has no such variable.
-    cluster.sql(1, "SET GLOBAL slave_connections_needed_for_purge = 0").ok();
+    cluster
+        .sql(1, "SET GLOBAL slave_connections_needed_for_purge = 0")
+        .ok();
     wait_until("the older logs are purged", SOON, || {
-        let left = cluster.sql(1, "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY; SHOW BINARY LOGS")?;
+        let left = cluster.sql(
+            1,
+            "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY; SHOW BINARY LOGS",
+        )?;
         Ok(ensure!(left.lines().count() == 1, "{left}"))
     })?;
-    let part = done(stage, &["backup", "errant", "db-1", "--to", "part.sql", PATIENT], 1)?;
+    let part = done(
+        stage,
+        &["backup", "errant", "db-1", "--to", "part.sql", PATIENT],
+        1,
+    )?;
     ensure!(part.stderr.contains("has the last 1"), "{}", told(&part));
     oracle::check(cluster, &writers.stop()?.acknowledged)?;
-    stage.said("a rebuilt replica becomes the primary", "reported only real errant transactions")
+    stage.said(
+        "a rebuilt replica becomes the primary",
+        "reported only real errant transactions",
+    )
 }

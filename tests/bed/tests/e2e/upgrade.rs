@@ -34,13 +34,27 @@ pub fn under_load(stage: &Stage, work: impl FnOnce() -> Result<()>) -> Result<Wr
 }
 
 /// As [`under_load`], with another target, and a pause after each row.
-pub fn written_to(stage: &Stage, target: &Target, rest: Duration, work: impl FnOnce() -> Result<()>) -> Result<Written> {
-    let writers = Writers::resting(&stage.cluster, target, 3, rest, &stage.folder.join("acknowledged"))?;
+pub fn written_to(
+    stage: &Stage,
+    target: &Target,
+    rest: Duration,
+    work: impl FnOnce() -> Result<()>,
+) -> Result<Written> {
+    let writers = Writers::resting(
+        &stage.cluster,
+        target,
+        3,
+        rest,
+        &stage.folder.join("acknowledged"),
+    )?;
     std::thread::sleep(Duration::from_secs(2));
     work()?;
     std::thread::sleep(Duration::from_secs(2));
     let written = writers.stop()?;
-    ensure!(written.acknowledged.rows() > 100, "hardly a row was written: {written:?}");
+    ensure!(
+        written.acknowledged.rows() > 100,
+        "hardly a row was written: {written:?}"
+    );
     Ok(written)
 }
 
@@ -50,15 +64,23 @@ fn is_operated(stage: &Stage) -> bool {
 
 /// Each of the three runs this image, according to its pod and its server.
 pub fn are(stage: &Stage, expected: [&Server; 3]) -> Result<()> {
-    (0..).zip(expected).try_for_each(|(ordinal, server)| is(stage, ordinal, server))
+    (0..)
+        .zip(expected)
+        .try_for_each(|(ordinal, server)| is(stage, ordinal, server))
 }
 
 /// As [`are`], for one pod.
 pub fn is(stage: &Stage, ordinal: u32, server: &Server) -> Result<()> {
     let pod = stage.cluster.get(&format!("pod/db-{ordinal}"))?;
     let own = stage.cluster.shape.layout().container;
-    let container = pod["spec"]["containers"].as_array().into_iter().flatten().find(|container| container["name"] == own);
-    let image = container.map(|container| &container["image"]).context("the pod has the container")?;
+    let container = pod["spec"]["containers"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|container| container["name"] == own);
+    let image = container
+        .map(|container| &container["image"])
+        .context("the pod has the container")?;
     let version = stage.cluster.sql(ordinal, "SELECT @@version")?;
     let told = version.split('-').next().unwrap_or_default();
     ensure!(
@@ -75,16 +97,36 @@ pub fn whole(stage: &Stage, written: &Written, partition: u64) -> Result<()> {
     let set = set(stage)?;
     let now = &set["spec"]["updateStrategy"]["rollingUpdate"]["partition"];
     ensure!(now.as_u64().unwrap_or(0) == partition, "partition {now}");
-    let jobs = stage.cluster.kubectl(&["get", "jobs", "-l", "kubectl-mariadb/helper", "-o", "name"])?;
+    let jobs =
+        stage
+            .cluster
+            .kubectl(&["get", "jobs", "-l", "kubectl-mariadb/helper", "-o", "name"])?;
     ensure!(jobs.trim().is_empty(), "left: {jobs}");
-    let journal: Value =
-        serde_json::from_str(&stage.cluster.kubectl(&["get", "configmap", "kubectl-mariadb.db", "-o", "json"])?)?;
-    ensure!(journal["data"]["current"].is_null(), "the journal is not closed: {journal:#}");
+    let journal: Value = serde_json::from_str(&stage.cluster.kubectl(&[
+        "get",
+        "configmap",
+        "kubectl-mariadb.db",
+        "-o",
+        "json",
+    ])?)?;
+    ensure!(
+        journal["data"]["current"].is_null(),
+        "the journal is not closed: {journal:#}"
+    );
     Ok(())
 }
 
 fn upgrade<'a>(image: &'a str, partition: &'a str) -> Vec<&'a str> {
-    vec!["upgrade", "db", "--image", image, "--partition", partition, "--yes", PATIENT]
+    vec![
+        "upgrade",
+        "db",
+        "--image",
+        image,
+        "--partition",
+        partition,
+        "--yes",
+        PATIENT,
+    ]
 }
 
 /// By partition 2, 1 and 0, and back to the old image: no row is lost, and each upgrade stops at its partition.
@@ -93,22 +135,35 @@ pub fn by_partition(stage: &Stage) -> Result<()> {
     are(stage, [newest; 3])?;
     let mut took = 0.0;
     let written = under_load(stage, || {
-        for (partition, versions) in [("2", [newest, newest, other]), ("1", [newest, other, other]), ("0", [other, other, other])]
-        {
+        for (partition, versions) in [
+            ("2", [newest, newest, other]),
+            ("1", [newest, other, other]),
+            ("0", [other, other, other]),
+        ] {
             let (seconds, ended) = timed(|| done(stage, &upgrade(&other.image, partition), 0))?;
             took += seconds;
             eprintln!("         partition {partition}: {seconds:.1} s");
             ensure!(says(&ended, &other.version), "{}", told(&ended));
             are(stage, versions)?;
             if partition == "2" && !is_operated(stage) {
-                stage.status(&Expected { says: &["held by partition 2"], ..Expected::default() })?;
+                stage.status(&Expected {
+                    says: &["held by partition 2"],
+                    ..Expected::default()
+                })?;
             }
         }
         Ok(())
     })?;
     whole(stage, &written, 0)?;
     tell(&written);
-    let back = under_load(stage, || done(stage, &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT], 0).map(drop))?;
+    let back = under_load(stage, || {
+        done(
+            stage,
+            &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+            0,
+        )
+        .map(drop)
+    })?;
     are(stage, [newest; 3])?;
     whole(stage, &back, 0)?;
     tell(&back);
@@ -123,25 +178,56 @@ pub fn by_partition(stage: &Stage) -> Result<()> {
 /// The primary is not the pod that is replaced last: a switchover comes before the first replacement, and clients follow.
 pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
     let Pair { newest, other } = &stage.images;
-    done(stage, &["upgrade", "db", "--image", &other.image, "--yes", PATIENT], 0)?;
+    done(
+        stage,
+        &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
+        0,
+    )?;
     are(stage, [other; 3])?;
     lead_from_db_1(stage)?;
-    let planned = done(stage, &["upgrade", "db", "--image", &newest.image, "--dry-run", PATIENT], 0)?;
+    let planned = done(
+        stage,
+        &[
+            "upgrade",
+            "db",
+            "--image",
+            &newest.image,
+            "--dry-run",
+            PATIENT,
+        ],
+        0,
+    )?;
     let note = format!("Clients reach db-0 instead of db-1 through Service {CLIENT_SERVICE}.");
-    ensure!(says(&planned, &note) && says(&planned, "Nothing was changed"), "{}", told(&planned));
+    ensure!(
+        says(&planned, &note) && says(&planned, "Nothing was changed"),
+        "{}",
+        told(&planned)
+    );
     led_by(stage, 1)?;
     let audit = AuditLog::from_now(stage.cluster.bed.layout())?;
     let mut took = 0.0;
     // No client can write until the replicas have applied all earlier writes: they must not be far behind.
-    let (clients, rest) = (Target::Service(CLIENT_SERVICE.to_owned()), Duration::from_millis(4));
+    let (clients, rest) = (
+        Target::Service(CLIENT_SERVICE.to_owned()),
+        Duration::from_millis(4),
+    );
     let written = written_to(stage, &clients, rest, || {
-        let (seconds, ended) = timed(|| by_the_page(stage, &["upgrade", "db", "--image", &newest.image, "--yes"]))?;
+        let (seconds, ended) =
+            timed(|| by_the_page(stage, &["upgrade", "db", "--image", &newest.image, "--yes"]))?;
         took = seconds;
         eprintln!("         upgraded in {took:.1} s");
-        let journal = stage.cluster.kubectl(&["get", "configmap", "kubectl-mariadb.db", "-o", "json"])?;
+        let journal =
+            stage
+                .cluster
+                .kubectl(&["get", "configmap", "kubectl-mariadb.db", "-o", "json"])?;
         let seen = [ended.stdout, ended.stderr, journal, audit.since()?];
         let secrets = stage.cluster.secrets.all();
-        ensure!(!seen.iter().any(|text| secrets.iter().any(|secret| text.contains(secret))), "a password is seen");
+        ensure!(
+            !seen
+                .iter()
+                .any(|text| secrets.iter().any(|secret| text.contains(secret))),
+            "a password is seen"
+        );
         Ok(())
     })?;
     are(stage, [newest; 3])?;
@@ -164,13 +250,25 @@ pub fn primary_elsewhere(stage: &Stage) -> Result<()> {
 /// The plugin is killed during the switchover, while no client can write: the upgrade is aborted, and then resumed.
 pub fn interrupted_switchover(stage: &Stage) -> Result<()> {
     let Pair { newest, other } = &stage.images;
-    done(stage, &["upgrade", "db", "--image", &other.image, "--yes", PATIENT], 0)?;
+    done(
+        stage,
+        &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
+        0,
+    )?;
     lead_from_db_1(stage)?;
     let upgrade = ["upgrade", "db", "--image", &newest.image, "--yes", PATIENT];
-    let is_closed = |_: &Value, _: &[String]| stage.cluster.sql(1, "SELECT @@read_only").is_ok_and(|value| value == "1");
+    let is_closed = |_: &Value, _: &[String]| {
+        stage
+            .cluster
+            .sql(1, "SELECT @@read_only")
+            .is_ok_and(|value| value == "1")
+    };
     let began = Instant::now();
     let mut went_back = false;
-    let (clients, rest) = (Target::Service(CLIENT_SERVICE.to_owned()), Duration::from_millis(4));
+    let (clients, rest) = (
+        Target::Service(CLIENT_SERVICE.to_owned()),
+        Duration::from_millis(4),
+    );
     let written = written_to(stage, &clients, rest, || {
         kill_when(stage, &upgrade, is_closed)?;
         done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
@@ -211,7 +309,10 @@ fn lead_from_db_1(stage: &Stage) -> Result<()> {
     cluster.sql(0, "SET GLOBAL read_only=1")?;
     let position = cluster.sql(0, "SELECT @@gtid_binlog_pos")?;
     for replica in [1, 2] {
-        let waited = cluster.sql(replica, &format!("SELECT MASTER_GTID_WAIT('{position}', 10)"))?;
+        let waited = cluster.sql(
+            replica,
+            &format!("SELECT MASTER_GTID_WAIT('{position}', 10)"),
+        )?;
         ensure!(waited == "0", "db-{replica} has not applied {position}");
     }
     cluster.sql(1, "STOP SLAVE; RESET SLAVE ALL")?;
@@ -221,10 +322,20 @@ fn lead_from_db_1(stage: &Stage) -> Result<()> {
          MASTER_USE_GTID=slave_pos, MASTER_CONNECT_RETRY=2, MASTER_SSL_VERIFY_SERVER_CERT=0; START SLAVE"
     );
     // It must not request the transactions that it has written itself.
-    cluster.sql(0, &format!("SET GLOBAL gtid_slave_pos='{position}'; {follow}"))?;
+    cluster.sql(
+        0,
+        &format!("SET GLOBAL gtid_slave_pos='{position}'; {follow}"),
+    )?;
     cluster.sql(2, &format!("STOP SLAVE; {follow}"))?;
     let selector = serde_json::json!({"spec": {"selector": {POD_LABEL: "db-1"}}}).to_string();
-    cluster.kubectl(&["patch", "service", CLIENT_SERVICE, "--type=merge", "-p", &selector])?;
+    cluster.kubectl(&[
+        "patch",
+        "service",
+        CLIENT_SERVICE,
+        "--type=merge",
+        "-p",
+        &selector,
+    ])?;
     cluster.open(1)?;
     cluster.wait_healthy(SOON)?;
     led_by(stage, 1)
@@ -236,14 +347,24 @@ pub fn led_by(stage: &Stage, primary: u32) -> Result<()> {
     cluster.wait_healthy(SOON)?;
     for ordinal in 0..3 {
         let is_open = cluster.sql(ordinal, "SELECT @@read_only")? == "0";
-        ensure!(is_open == (ordinal == primary), "db-{ordinal} accepts writes: {is_open}");
+        ensure!(
+            is_open == (ordinal == primary),
+            "db-{ordinal} accepts writes: {is_open}"
+        );
         let source = cluster.source_of(ordinal)?;
         let pod = source.as_ref().and_then(|host| host.split('.').next());
         let expected = (ordinal != primary).then(|| format!("db-{primary}"));
-        ensure!(pod == expected.as_deref(), "db-{ordinal} copies from {source:?} instead of {expected:?}");
+        ensure!(
+            pod == expected.as_deref(),
+            "db-{ordinal} copies from {source:?} instead of {expected:?}"
+        );
     }
-    let selected = cluster.get(&format!("service/{CLIENT_SERVICE}"))?["spec"]["selector"][POD_LABEL].clone();
-    ensure!(selected == format!("db-{primary}"), "the Service selects {selected}");
+    let selected =
+        cluster.get(&format!("service/{CLIENT_SERVICE}"))?["spec"]["selector"][POD_LABEL].clone();
+    ensure!(
+        selected == format!("db-{primary}"),
+        "the Service selects {selected}"
+    );
     Ok(())
 }
 
@@ -253,7 +374,10 @@ fn gap(written: &Written) -> String {
 
 pub fn tell(written: &Written) {
     let (rows, errors) = (written.acknowledged.rows(), written.errors);
-    eprintln!("         {rows} rows acknowledged, {errors} errors, longest gap {}", gap(written));
+    eprintln!(
+        "         {rows} rows acknowledged, {errors} errors, longest gap {}",
+        gap(written)
+    );
 }
 
 /// The update strategy of the operator is restored in the end.
@@ -262,15 +386,28 @@ pub fn strategies(stage: &Stage) -> Result<()> {
     let began = Instant::now();
     let written = under_load(stage, || {
         for (strategy, server) in [("RollingUpdate", other), ("OnDelete", newest)] {
-            let patch = serde_json::json!({"spec": {"updateStrategy": {"type": strategy}}}).to_string();
-            stage.cluster.kubectl(&["patch", "mariadb", "db", "--type=merge", "-p", &patch])?;
-            let passed_on = if strategy == "OnDelete" { "OnDelete" } else { "RollingUpdate" };
+            let patch =
+                serde_json::json!({"spec": {"updateStrategy": {"type": strategy}}}).to_string();
+            stage
+                .cluster
+                .kubectl(&["patch", "mariadb", "db", "--type=merge", "-p", &patch])?;
+            let passed_on = if strategy == "OnDelete" {
+                "OnDelete"
+            } else {
+                "RollingUpdate"
+            };
             wait_until("the operator has passed it on", SOON, || {
                 let now = set(stage)?["spec"]["updateStrategy"]["type"].clone();
                 ensure!(now == passed_on, "it is {now}");
                 Ok(())
             })?;
-            let (seconds, _) = timed(|| done(stage, &["upgrade", "db", "--image", &server.image, "--yes", PATIENT], 0))?;
+            let (seconds, _) = timed(|| {
+                done(
+                    stage,
+                    &["upgrade", "db", "--image", &server.image, "--yes", PATIENT],
+                    0,
+                )
+            })?;
             eprintln!("         {strategy}: {seconds:.1} s");
             are(stage, [server; 3])?;
             let told = stage.cluster.get("mariadb/db")?["spec"]["updateStrategy"]["type"].clone();
@@ -298,22 +435,49 @@ pub fn next_series(stage: &Stage) -> Result<()> {
     let is_galera = stage.cluster.shape.kind == Kind::Galera;
     if is_galera {
         let refused = done(stage, &upgrade(&next.image, "2"), 5)?;
-        ensure!(says(&refused, "MDB735") && says(&refused, "Nothing was changed"), "{}", told(&refused));
+        ensure!(
+            says(&refused, "MDB735") && says(&refused, "Nothing was changed"),
+            "{}",
+            told(&refused)
+        );
     }
     let mut took = 0.0;
     let written = under_load(stage, || {
-        for (partition, versions) in [("2", [newest, newest, next]), ("1", [newest, next, next]), ("0", [next; 3])] {
+        for (partition, versions) in [
+            ("2", [newest, newest, next]),
+            ("1", [newest, next, next]),
+            ("0", [next; 3]),
+        ] {
             let skip = is_galera.then_some("--allow-lts-skip");
-            let args: Vec<&str> = upgrade(&next.image, partition).into_iter().chain(skip).collect();
+            let args: Vec<&str> = upgrade(&next.image, partition)
+                .into_iter()
+                .chain(skip)
+                .collect();
             let (seconds, ended) = timed(|| done(stage, &args, 0))?;
             took += seconds;
             eprintln!("         partition {partition}: {seconds:.1} s");
             are(stage, versions)?;
-            let planned = ended.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-            ensure!(planned.contains("While versions are mixed, do not change tables"), "{}", told(&ended));
+            let planned = ended
+                .stderr
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ");
+            ensure!(
+                planned.contains("While versions are mixed, do not change tables"),
+                "{}",
+                told(&ended)
+            );
             if partition == "2" {
-                let back = done(stage, &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT], 5)?;
-                ensure!(says(&back, "MDB741") && says(&back, "db-2"), "{}", told(&back));
+                let back = done(
+                    stage,
+                    &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+                    5,
+                )?;
+                ensure!(
+                    says(&back, "MDB741") && says(&back, "db-2"),
+                    "{}",
+                    told(&back)
+                );
             }
         }
         Ok(())
@@ -324,7 +488,11 @@ pub fn next_series(stage: &Stage) -> Result<()> {
             "cat /var/lib/mysql/mariadb_upgrade_info /var/lib/mysql/mysql_upgrade_info 2>/dev/null",
             "",
         )?;
-        ensure!(info.stdout.contains("11.8"), "the tables of db-{ordinal} are of {:?}", info.stdout);
+        ensure!(
+            info.stdout.contains("11.8"),
+            "the tables of db-{ordinal} are of {:?}",
+            info.stdout
+        );
     }
     whole(stage, &written, 0)?;
     tell(&written);
@@ -344,18 +512,40 @@ pub fn next_series(stage: &Stage) -> Result<()> {
 pub fn does_not_come_up(stage: &Stage) -> Result<()> {
     let Pair { newest, other } = &stage.images;
     for image in ["bed.local/mariadb:nope", "bed.local/coredns:1"] {
-        let ended = done(stage, &["upgrade", "db", "--image", image, "--yes", PATIENT], 5)?;
-        ensure!(says(&ended, "MDB738") && says(&ended, "Nothing was changed"), "{}", told(&ended));
+        let ended = done(
+            stage,
+            &["upgrade", "db", "--image", image, "--yes", PATIENT],
+            5,
+        )?;
+        ensure!(
+            says(&ended, "MDB738") && says(&ended, "Nothing was changed"),
+            "{}",
+            told(&ended)
+        );
     }
-    let config = stage.cluster.get("configmap/db")?["data"]["db.cnf"].as_str().unwrap_or_default().to_owned();
+    let config = stage.cluster.get("configmap/db")?["data"]["db.cnf"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
     let configure = |text: &str| {
         let patch = serde_json::json!({"data": {"db.cnf": text}}).to_string();
-        stage.cluster.kubectl(&["patch", "configmap", "db", "--type=merge", "-p", &patch]).map(drop)
+        stage
+            .cluster
+            .kubectl(&["patch", "configmap", "db", "--type=merge", "-p", &patch])
+            .map(drop)
     };
     let written = under_load(stage, || {
         configure(&format!("{config}no_such_option=1\n"))?;
-        let ended = done(stage, &["upgrade", "db", "--image", &other.image, "--yes", PATIENT], 5)?;
-        ensure!(says(&ended, "MDB737") && says(&ended, "db-2"), "{}", told(&ended));
+        let ended = done(
+            stage,
+            &["upgrade", "db", "--image", &other.image, "--yes", PATIENT],
+            5,
+        )?;
+        ensure!(
+            says(&ended, "MDB737") && says(&ended, "db-2"),
+            "{}",
+            told(&ended)
+        );
         (0..2).try_for_each(|ordinal| is(stage, ordinal, newest))?;
         configure(&config)?;
         done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0).map(drop)
@@ -381,7 +571,11 @@ pub fn killed(stage: &Stage) -> Result<()> {
         kill_when(stage, &args, |set, _| partition(set) == 2)?;
         done(stage, &["operation", "resume", "db", "--yes", PATIENT], 0)?;
         are(stage, [other; 3])?;
-        kill_when(stage, &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT], |set, _| partition(set) == 1)?;
+        kill_when(
+            stage,
+            &["upgrade", "db", "--image", &newest.image, "--yes", PATIENT],
+            |set, _| partition(set) == 1,
+        )?;
         done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
         are(stage, [other; 3])
     })?;
@@ -389,34 +583,56 @@ pub fn killed(stage: &Stage) -> Result<()> {
     tell(&written);
     stage.record(Record {
         fault: "the plugin is killed in the middle of two upgrades".to_owned(),
-        did: "`operation resume` finished the one, `operation abort` took the other back".to_owned(),
+        did: "`operation resume` finished the one, `operation abort` took the other back"
+            .to_owned(),
         took: Some(began.elapsed()),
         acknowledged: Some(written.acknowledged.rows()),
     })
 }
 
 pub fn partition(set: &Value) -> u64 {
-    set["spec"]["updateStrategy"]["rollingUpdate"]["partition"].as_u64().unwrap_or(0)
+    set["spec"]["updateStrategy"]["rollingUpdate"]["partition"]
+        .as_u64()
+        .unwrap_or(0)
 }
 
 /// Pods restart one after the other, and the template does not change.
 pub fn restart(stage: &Stage) -> Result<()> {
     let before = set(stage)?["status"]["updateRevision"].clone();
-    let old: Vec<String> = stage.cluster.pods()?.into_iter().map(|pod| pod.uid).collect();
+    let old: Vec<String> = stage
+        .cluster
+        .pods()?
+        .into_iter()
+        .map(|pod| pod.uid)
+        .collect();
     let mut took = 0.0;
     let written = under_load(stage, || {
         took = timed(|| done(stage, &["restart", "db", "--yes", PATIENT], 0))?.0;
         eprintln!("         restarted in {took:.1} s");
         Ok(())
     })?;
-    let new: Vec<String> = stage.cluster.pods()?.into_iter().map(|pod| pod.uid).collect();
-    ensure!(old.iter().all(|uid| !new.contains(uid)), "a pod was not replaced");
-    ensure!(set(stage)?["status"]["updateRevision"] == before, "the template was changed");
+    let new: Vec<String> = stage
+        .cluster
+        .pods()?
+        .into_iter()
+        .map(|pod| pod.uid)
+        .collect();
+    ensure!(
+        old.iter().all(|uid| !new.contains(uid)),
+        "a pod was not replaced"
+    );
+    ensure!(
+        set(stage)?["status"]["updateRevision"] == before,
+        "the template was changed"
+    );
     whole(stage, &written, 0)?;
     tell(&written);
     stage.record(Record {
         fault: "none: `restart` of every pod, while writers write".to_owned(),
-        did: format!("evicted one after the other, each gated by the servers; longest gap between writes {}", gap(&written)),
+        did: format!(
+            "evicted one after the other, each gated by the servers; longest gap between writes {}",
+            gap(&written)
+        ),
         took: Some(Duration::from_secs_f32(took)),
         acknowledged: Some(written.acknowledged.rows()),
     })
@@ -428,14 +644,26 @@ pub fn plain_way(stage: &Stage) -> Result<()> {
     let mut took = Duration::ZERO;
     let written = under_load(stage, || {
         let container = stage.cluster.shape.layout().container;
-        stage.cluster.kubectl(&["set", "image", "statefulset/db", &format!("{container}={}", other.image)])?;
-        took = wait_until("every server runs the image", Duration::from_secs(400), || are(stage, [other; 3]))?;
+        stage.cluster.kubectl(&[
+            "set",
+            "image",
+            "statefulset/db",
+            &format!("{container}={}", other.image),
+        ])?;
+        took = wait_until(
+            "every server runs the image",
+            Duration::from_secs(400),
+            || are(stage, [other; 3]),
+        )?;
         Ok(())
     })?;
     let mut gap = format!("longest gap between writes {}", gap(&written));
-    if stage.cluster.shape.kind == Kind::Replication && stage.cluster.sql(0, "SELECT @@read_only")?.trim() == "1" {
+    if stage.cluster.shape.kind == Kind::Replication
+        && stage.cluster.sql(0, "SELECT @@read_only")?.trim() == "1"
+    {
         // This gap has no end, so `longest_gap` does not include it.
-        gap = "the primary came back read-only, and no write succeeded until somebody opened it".to_owned();
+        gap = "the primary came back read-only, and no write succeeded until somebody opened it"
+            .to_owned();
         stage.cluster.sql(0, "SET GLOBAL read_only=0")?;
     }
     stage.cluster.wait_healthy(SOON)?;

@@ -19,34 +19,58 @@ pub fn differences(stage: &Stage) -> Result<()> {
         _ if is_replication => Target::Writable,
         _ => Target::Any,
     };
-    let primary = if is_replication { crate::switchover::primary(stage)? } else { 0 };
+    let primary = if is_replication {
+        crate::switchover::primary(stage)?
+    } else {
+        0
+    };
     let other = (primary + 1) % 3;
     cluster.sql(
         primary,
         &format!("CREATE TABLE {DATABASE}.still (id INT PRIMARY KEY, v VARCHAR(9)) SELECT seq AS id, 'same' AS v FROM {DATABASE}.seq_1_to_30000"),
     )?;
-    let writers = Writers::steady(cluster, &target, 3, Duration::from_millis(20), &stage.folder.join("compared"))?;
+    let writers = Writers::steady(
+        cluster,
+        &target,
+        3,
+        Duration::from_millis(20),
+        &stage.folder.join("compared"),
+    )?;
     std::thread::sleep(Duration::from_secs(2));
     let same = done(stage, &["verify-data", "db"], 0)?;
-    ensure!(says(&same, "all servers have the same data"), "{}", told(&same));
+    ensure!(
+        says(&same, "all servers have the same data"),
+        "{}",
+        told(&same)
+    );
 
     // Without the binary log, and without replication to other members.
-    let alone = if cluster.shape.kind == Kind::Galera { "SET SESSION wsrep_on = OFF" } else { "SET SESSION sql_log_bin = OFF" };
-    let change =
-        format!("{alone}; UPDATE {DATABASE}.still SET v = 'other' WHERE id = 7; DELETE FROM {DATABASE}.still WHERE id = 29999");
+    let alone = if cluster.shape.kind == Kind::Galera {
+        "SET SESSION wsrep_on = OFF"
+    } else {
+        "SET SESSION sql_log_bin = OFF"
+    };
+    let change = format!(
+        "{alone}; UPDATE {DATABASE}.still SET v = 'other' WHERE id = 7; DELETE FROM {DATABASE}.still WHERE id = 29999"
+    );
     cluster.sql(other, &change)?;
     let began = Instant::now();
     let found = done(stage, &["verify-data", "db"], 3)?;
     let took = began.elapsed();
     let written = writers.stop()?;
     let words = format!("{DATABASE}.still on db-{other}: id=7 (other values); id=29999 (missing)");
-    ensure!(says(&found, &words) && found.stdout.matches(" on db-").count() == 1, "{}", told(&found));
+    ensure!(
+        says(&found, &words) && found.stdout.matches(" on db-").count() == 1,
+        "{}",
+        told(&found)
+    );
 
     cluster.sql(primary, &format!("DROP TABLE {DATABASE}.still"))?;
     cluster.wait_healthy(SOON)?;
     stage.status(&Expected::default())?;
     stage.record(Record {
-        fault: "rows of one server are changed behind the back of the others, while writers write".to_owned(),
+        fault: "rows of one server are changed behind the back of the others, while writers write"
+            .to_owned(),
         did: "`verify-data` named exactly those rows".to_owned(),
         took: Some(took),
         acknowledged: Some(written.acknowledged.rows()),

@@ -23,7 +23,13 @@ const FOREIGN: &str = "650ade90-e4f7-11f1-9ccc-d3c02d18f50e";
 fn plugin(stage: &Stage, args: &[&str], exit: i32) -> Result<Ended> {
     let args = [args, &["-n", &stage.cluster.namespace, "--pod-timeout=15s"]].concat();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
-    ensure!(ended.code == Some(exit), "{args:?}: exit {:?}\n{}{}", ended.code, ended.stdout, ended.stderr);
+    ensure!(
+        ended.code == Some(exit),
+        "{args:?}: exit {:?}\n{}{}",
+        ended.code,
+        ended.stdout,
+        ended.stderr
+    );
     Ok(ended)
 }
 
@@ -31,7 +37,10 @@ fn refused(stage: &Stage, args: &[&str], code: &str) -> Result<Ended> {
     let before = claims(stage)?;
     let ended = plugin(stage, args, 5)?;
     ensure!(ended.stdout.contains(code), "no {code}: {}", ended.stdout);
-    ensure!(claims(stage)? == before, "a claim was changed although it was refused");
+    ensure!(
+        claims(stage)? == before,
+        "a claim was changed although it was refused"
+    );
     nothing_left(stage)?;
     Ok(ended)
 }
@@ -42,23 +51,38 @@ fn claims(stage: &Stage) -> Result<BTreeMap<String, (String, String)>> {
     let claim = |claim: &Value| {
         let text = |value: &Value| value.as_str().map(str::to_owned).context("a claim has it");
         let size = text(&claim["spec"]["resources"]["requests"]["storage"])?;
-        Ok((text(&claim["metadata"]["name"])?, (text(&claim["metadata"]["uid"])?, size)))
+        Ok((
+            text(&claim["metadata"]["name"])?,
+            (text(&claim["metadata"]["uid"])?, size),
+        ))
     };
-    list["items"].as_array().into_iter().flatten().map(claim).collect()
+    list["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(claim)
+        .collect()
 }
 
 /// The verdict of `pvc list` on the volume of an ordinal.
 fn verdict(stage: &Stage, ordinal: u32, more: &[&str]) -> Result<Value> {
-    let seen = plugin(stage, &[&["pvc", "list", "db", "-o", "json"], more].concat(), 0)?;
+    let seen = plugin(
+        stage,
+        &[&["pvc", "list", "db", "-o", "json"], more].concat(),
+        0,
+    )?;
     let seen: Value = serde_json::from_str(&seen.stdout)?;
     let mut items = seen["items"].as_array().into_iter().flatten();
     let item = items.find(|item| item["ordinal"] == ordinal && item["position"] != "noData");
-    item.cloned().with_context(|| format!("no volume of db-{ordinal}: {seen:#}"))
+    item.cloned()
+        .with_context(|| format!("no volume of db-{ordinal}: {seen:#}"))
 }
 
 /// Scales to 2 with kubectl, and waits until the other members are alone.
 fn scale_in(stage: &Stage) -> Result<()> {
-    stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=2"])?;
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset/db", "--replicas=2"])?;
     wait_until("db-2 is gone", SOON * 2, || {
         let pods = stage.cluster.pods()?.len();
         ensure!(pods == 2, "{pods} pods");
@@ -68,9 +92,14 @@ fn scale_in(stage: &Stage) -> Result<()> {
 }
 
 fn two_are_well(stage: &Stage) -> Result<()> {
-    stage.wait_wsrep("both are Synced alone", &[0, 1], |wsrep| wsrep.status == "Primary" && wsrep.size == 2 && wsrep.ready)?;
+    stage.wait_wsrep("both are Synced alone", &[0, 1], |wsrep| {
+        wsrep.status == "Primary" && wsrep.size == 2 && wsrep.ready
+    })?;
     wait_until("both are Ready", SOON, || {
-        ensure!(stage.cluster.pods()?.iter().all(|pod| pod.ready), "one is not");
+        ensure!(
+            stage.cluster.pods()?.iter().all(|pod| pod.ready),
+            "one is not"
+        );
         Ok(())
     })
     .map(drop)
@@ -80,22 +109,40 @@ const PRUNE: &[&str] = &["pvc", "prune", "db", "-y"];
 
 /// A scale-in leaves a volume: it is listed, refused in every state in which it may be the best copy, and only it is deleted.
 pub fn pruned(stage: &Stage) -> Result<()> {
-    let all = stage.plugin.run_within(&["pvc", "list", "-A", "-o", "json", "--pod-timeout=15s"], LIMIT)?;
-    let all: Value = serde_json::from_str(&all.stdout).with_context(|| format!("{}{}", all.stdout, all.stderr))?;
+    let all = stage.plugin.run_within(
+        &["pvc", "list", "-A", "-o", "json", "--pod-timeout=15s"],
+        LIMIT,
+    )?;
+    let all: Value = serde_json::from_str(&all.stdout)
+        .with_context(|| format!("{}{}", all.stdout, all.stderr))?;
     let here = |item: &&Value| item["namespace"] == stage.cluster.namespace.as_str();
-    let mine = all["items"].as_array().into_iter().flatten().filter(here).count();
+    let mine = all["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(here)
+        .count();
     ensure!(mine == 3, "{mine} volumes of this namespace: {all:#}");
     let before = claims(stage)?;
     let claim = format!("{}-db-2", stage.cluster.shape.layout().claim);
-    ensure!(verdict(stage, 2, &[])?["verdict"] == "inUse", "it is in use");
+    ensure!(
+        verdict(stage, 2, &[])?["verdict"] == "inUse",
+        "it is in use"
+    );
     plugin(stage, PRUNE, 0)?;
     scale_in(stage)?;
     let unread = verdict(stage, 2, &[])?;
-    ensure!(unread["verdict"] == "keep" && unread["position"].is_null(), "{unread:#}");
+    ensure!(
+        unread["verdict"] == "keep" && unread["position"].is_null(),
+        "{unread:#}"
+    );
     let read = verdict(stage, 2, &["--inspect", "-y"])?;
     let history = stage.wsrep(0)?.state_uuid;
     let position = read["position"].as_str().unwrap_or_default();
-    ensure!(read["verdict"] == "mayGo" && position.starts_with(&format!("{history}:")), "{read:#}");
+    ensure!(
+        read["verdict"] == "mayGo" && position.starts_with(&format!("{history}:")),
+        "{read:#}"
+    );
     nothing_left(stage)?;
     // A member that does not respond.
     let paused = stage.faults.pause(&stage.cluster.pod(1)?, "mariadbd")?;
@@ -106,25 +153,54 @@ pub fn pruned(stage: &Stage) -> Result<()> {
     let saved = position.rsplit(':').next().unwrap_or_default().to_owned();
     write_state(stage, FOREIGN, "900000")?;
     let kept = refused(stage, PRUNE, "MDB757")?;
-    ensure!(kept.stdout.contains(&format!("--accept-data-loss={claim}:{FOREIGN}:900000")), "{}", kept.stdout);
+    ensure!(
+        kept.stdout
+            .contains(&format!("--accept-data-loss={claim}:{FOREIGN}:900000")),
+        "{}",
+        kept.stdout
+    );
     // The volume is ahead of the others; then its position is unknown.
     write_state(stage, &history, "900000")?;
     let kept = refused(stage, PRUNE, "MDB757")?;
     ensure!(kept.stdout.contains("ahead"), "{}", kept.stdout);
-    refused(stage, &[PRUNE, &[&format!("--accept-data-loss={claim}:{FOREIGN}:900000")]].concat(), "MDB757")?;
+    refused(
+        stage,
+        &[
+            PRUNE,
+            &[&format!("--accept-data-loss={claim}:{FOREIGN}:900000")],
+        ]
+        .concat(),
+        "MDB757",
+    )?;
     write_state(stage, &history, "-1")?;
     refused(stage, PRUNE, "MDB757")?;
     write_state(stage, &history, &saved)?;
     // No pod mounts the volume by now; the dry run deletes nothing.
     let shown = plugin(stage, &["pvc", "prune", "db", "--dry-run=server"], 0)?;
-    ensure!(shown.stdout.contains("API server: accepted") && claims(stage)? == before, "{}", shown.stdout);
+    ensure!(
+        shown.stdout.contains("API server: accepted") && claims(stage)? == before,
+        "{}",
+        shown.stdout
+    );
     let done = plugin(stage, PRUNE, 0)?;
-    ensure!(done.stdout.contains("1 volume of db was deleted"), "{}", done.stdout);
+    ensure!(
+        done.stdout.contains("1 volume of db was deleted"),
+        "{}",
+        done.stdout
+    );
     nothing_left(stage)?;
     let after = claims(stage)?;
-    let expected: BTreeMap<_, _> = before.into_iter().filter(|(name, _)| !name.ends_with("-db-2")).collect();
-    ensure!(after == expected, "another claim is gone, or one is left: {after:?}");
-    stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
+    let expected: BTreeMap<_, _> = before
+        .into_iter()
+        .filter(|(name, _)| !name.ends_with("-db-2"))
+        .collect();
+    ensure!(
+        after == expected,
+        "another claim is gone, or one is left: {after:?}"
+    );
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     stage.cluster.wait_healthy(SOON * 3).map(drop)
 }
 
@@ -143,12 +219,21 @@ pub fn unfinished(stage: &Stage) -> Result<()> {
         Ok(())
     })?;
     refused(stage, PRUNE, "MDB701")?;
-    refused(stage, &["pvc", "expand", "db", "--size", "9Gi", "-y"], "MDB701")?;
+    refused(
+        stage,
+        &["pvc", "expand", "db", "--size", "9Gi", "-y"],
+        "MDB701",
+    )?;
     plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
     two_are_well(stage)?;
     plugin(stage, PRUNE, 0)?;
-    ensure!(claims(stage)?.keys().all(|name| !name.ends_with("-db-2")), "it may go now");
-    stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
+    ensure!(
+        claims(stage)?.keys().all(|name| !name.ends_with("-db-2")),
+        "it may go now"
+    );
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     stage.cluster.wait_healthy(SOON * 3).map(drop)
 }
 
@@ -156,7 +241,12 @@ pub fn unfinished(stage: &Stage) -> Result<()> {
 fn killed_and_resumed(stage: &Stage, args: &[&str], state: &str) -> Result<Ended> {
     kill_when(stage, args, state, || {
         let journal = stage.cluster.get("configmap/kubectl-mariadb.db")?;
-        ensure!(journal["data"]["current"].as_str().is_some_and(|current| current.contains(state)), "not yet");
+        ensure!(
+            journal["data"]["current"]
+                .as_str()
+                .is_some_and(|current| current.contains(state)),
+            "not yet"
+        );
         Ok(())
     })?;
     plugin(stage, &["operation", "resume", "db", "-y"], 0)
@@ -164,23 +254,54 @@ fn killed_and_resumed(stage: &Stage, args: &[&str], state: &str) -> Result<Ended
 
 /// The plugin is killed during a prune and during an expansion, while clients write.
 pub fn resumed(stage: &Stage) -> Result<()> {
-    let writers = Writers::start(&stage.cluster, &Target::Any, 2, &stage.folder.join("acknowledged"))?;
-    let expanded = killed_and_resumed(stage, &["pvc", "expand", "db", "--size", "2Gi", "-y"], "growing")?;
-    ensure!(expanded.stdout.contains("3 volumes of db have 2Gi now"), "{}", expanded.stdout);
-    ensure!(file_system(stage, 2)? > 1700 << 10, "the last file system has not grown");
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Any,
+        2,
+        &stage.folder.join("acknowledged"),
+    )?;
+    let expanded = killed_and_resumed(
+        stage,
+        &["pvc", "expand", "db", "--size", "2Gi", "-y"],
+        "growing",
+    )?;
+    ensure!(
+        expanded.stdout.contains("3 volumes of db have 2Gi now"),
+        "{}",
+        expanded.stdout
+    );
+    ensure!(
+        file_system(stage, 2)? > 1700 << 10,
+        "the last file system has not grown"
+    );
     scale_in(stage)?;
     let pruned = killed_and_resumed(stage, PRUNE, "wouldDelete")?;
-    ensure!(pruned.stdout.contains("1 volume of db was deleted") && claims(stage)?.len() == 2, "{}", pruned.stdout);
+    ensure!(
+        pruned.stdout.contains("1 volume of db was deleted") && claims(stage)?.len() == 2,
+        "{}",
+        pruned.stdout
+    );
     nothing_left(stage)?;
-    stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     stage.cluster.wait_healthy(SOON * 3)?;
     oracle::check(&stage.cluster, &writers.stop()?.acknowledged)
 }
 
 /// The StorageClass of these volumes does not allow expansion.
 pub fn not_expanded(stage: &Stage) -> Result<()> {
-    refused(stage, &["pvc", "expand", "db", "--size", "2Gi", "-y"], "MDB758")?;
-    refused(stage, &["pvc", "expand", "db", "--size", "2Gi", "--dry-run=server"], "MDB758").map(drop)
+    refused(
+        stage,
+        &["pvc", "expand", "db", "--size", "2Gi", "-y"],
+        "MDB758",
+    )?;
+    refused(
+        stage,
+        &["pvc", "expand", "db", "--size", "2Gi", "--dry-run=server"],
+        "MDB758",
+    )
+    .map(drop)
 }
 
 /// File systems that really grow, while the servers run on them.
@@ -188,26 +309,62 @@ pub fn expanded(stage: &Stage) -> Result<()> {
     let mut client = stage.cluster.connect_writer(&stage.cluster.pod(0)?)?;
     client.query_drop("CREATE OR REPLACE TABLE trial.large (id INT PRIMARY KEY)")?;
     client.query_drop("INSERT INTO trial.large SELECT seq FROM trial.seq_1_to_1000")?;
-    let before = (0..3).map(|ordinal| file_system(stage, ordinal)).collect::<Result<Vec<_>>>()?;
-    let shown = plugin(stage, &["pvc", "expand", "db", "--size", "1Gi", "--dry-run=server"], 0)?;
-    ensure!(shown.stdout.matches("API server: accepted").count() == 3, "{}", shown.stdout);
+    let before = (0..3)
+        .map(|ordinal| file_system(stage, ordinal))
+        .collect::<Result<Vec<_>>>()?;
+    let shown = plugin(
+        stage,
+        &["pvc", "expand", "db", "--size", "1Gi", "--dry-run=server"],
+        0,
+    )?;
+    ensure!(
+        shown.stdout.matches("API server: accepted").count() == 3,
+        "{}",
+        shown.stdout
+    );
     let done = plugin(stage, &["pvc", "expand", "db", "--size", "1Gi", "-y"], 0)?;
-    ensure!(done.stdout.contains("3 volumes of db have 1Gi now") && done.stdout.contains("claim template"), "{}", done.stdout);
+    ensure!(
+        done.stdout.contains("3 volumes of db have 1Gi now")
+            && done.stdout.contains("claim template"),
+        "{}",
+        done.stdout
+    );
     for (ordinal, before) in (0..).zip(before) {
         let after = file_system(stage, ordinal)?;
-        ensure!(after > before + (200 << 10), "db-{ordinal}: {before} KiB, then {after} KiB");
-        let rows = stage.cluster.sql(ordinal, "SELECT COUNT(*) FROM trial.large")?;
+        ensure!(
+            after > before + (200 << 10),
+            "db-{ordinal}: {before} KiB, then {after} KiB"
+        );
+        let rows = stage
+            .cluster
+            .sql(ordinal, "SELECT COUNT(*) FROM trial.large")?;
         ensure!(rows == "1000", "db-{ordinal} has {rows} rows");
     }
     let again = plugin(stage, &["pvc", "expand", "db", "--size", "1024Mi", "-y"], 0)?;
-    ensure!(again.stdout.starts_with("Every volume of db"), "{}", again.stdout);
-    refused(stage, &["pvc", "expand", "db", "--size", "800Mi", "-y"], "MDB759")?;
+    ensure!(
+        again.stdout.starts_with("Every volume of db"),
+        "{}",
+        again.stdout
+    );
+    refused(
+        stage,
+        &["pvc", "expand", "db", "--size", "800Mi", "-y"],
+        "MDB759",
+    )?;
     stage.cluster.wait_healthy(SOON).map(drop)
 }
 
 /// KiB of the file system of the data directory, as the pod sees it.
 fn file_system(stage: &Stage, ordinal: u32) -> Result<u64> {
-    let ended = stage.cluster.exec(ordinal, &format!("df -kP {}", stage.cluster.shape.layout().datadir), "")?;
-    let size = ended.stdout.lines().last().and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
+    let ended = stage.cluster.exec(
+        ordinal,
+        &format!("df -kP {}", stage.cluster.shape.layout().datadir),
+        "",
+    )?;
+    let size = ended
+        .stdout
+        .lines()
+        .last()
+        .and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
     size.with_context(|| format!("df says {:?}", ended.stdout))
 }

@@ -31,9 +31,22 @@ impl Drop for Following {
 
 impl Following {
     fn start(stage: &Stage) -> Result<Self> {
-        let args = ["status", "sts/db", "-n", &stage.cluster.namespace, "--watch", "-o", "jsonl", "--pod-timeout=5s"];
+        let args = [
+            "status",
+            "sts/db",
+            "-n",
+            &stage.cluster.namespace,
+            "--watch",
+            "-o",
+            "jsonl",
+            "--pod-timeout=5s",
+        ];
         let mut command = stage.plugin.command(&args);
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("the plugin cannot be started")?;
+        let mut child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .spawn()
+            .context("the plugin cannot be started")?;
         let lines = BufReader::new(child.stdout.take().context("it has no stdout")?);
         let (sender, documents) = channel();
         thread::spawn(move || {
@@ -63,7 +76,9 @@ impl Following {
 
     /// Ctrl-C; gives the exit code.
     fn interrupt(mut self) -> Result<Option<i32>> {
-        Process::of(self.child.id()).context("it has ended")?.signal(Signal::INT)?;
+        Process::of(self.child.id())
+            .context("it has ended")?
+            .signal(Signal::INT)?;
         Ok(self.child.wait()?.code())
     }
 }
@@ -73,13 +88,21 @@ fn is_healthy(document: &Value) -> bool {
 }
 
 fn ask(stage: &Stage, args: &[&str]) -> Result<Ended> {
-    let command = stage.plugin.command(&[args, &["-n", &stage.cluster.namespace, "--pod-timeout=10s"]].concat());
+    let command = stage
+        .plugin
+        .command(&[args, &["-n", &stage.cluster.namespace, "--pod-timeout=10s"]].concat());
     run(command, "", Duration::from_secs(150))
 }
 
 fn ends(stage: &Stage, args: &[&str], code: i32) -> Result<Ended> {
     let ended = ask(stage, args)?;
-    ensure!(ended.code == Some(code), "{args:?} ended with {:?}: {}{}", ended.code, ended.stdout, ended.stderr);
+    ensure!(
+        ended.code == Some(code),
+        "{args:?} ended with {:?}: {}{}",
+        ended.code,
+        ended.stdout,
+        ended.stderr
+    );
     Ok(ended)
 }
 
@@ -90,7 +113,10 @@ pub fn member_killed(stage: &Stage) -> Result<()> {
     let killed = Instant::now();
     stage.faults.kill_server(&stage.cluster.pod(1)?)?;
     following.until("anything else", |document| !is_healthy(document))?;
-    eprintln!("         seen {:.1} s after the kill", killed.elapsed().as_secs_f32());
+    eprintln!(
+        "         seen {:.1} s after the kill",
+        killed.elapsed().as_secs_f32()
+    );
     following.until("healthy again", is_healthy)?;
     let code = following.interrupt()?;
     ensure!(code == Some(130), "Ctrl-C ended it with {code:?}");
@@ -104,8 +130,15 @@ pub fn api_server_restart(stage: &Stage) -> Result<()> {
     let down = stage.faults.kill_api_server()?;
     let lost = following.until("lost", |document| !document["lost"].is_null())?;
     let message = lost["lost"]["message"].as_str().unwrap_or_default();
-    ensure!(message.contains("10.77.0.1:6443"), "it does not name the API server: {message}");
-    ensure!(lost["state"] == "healthy", "what was seen last is not shown: {}", lost["headline"]);
+    ensure!(
+        message.contains("10.77.0.1:6443"),
+        "it does not name the API server: {message}"
+    );
+    ensure!(
+        lost["state"] == "healthy",
+        "what was seen last is not shown: {}",
+        lost["headline"]
+    );
     down.heal()?;
     following.until("back", is_healthy)?;
     let code = following.interrupt()?;
@@ -115,30 +148,84 @@ pub fn api_server_restart(stage: &Stage) -> Result<()> {
 
 /// A pod that `can-stop` allows is stopped while clients write. Meanwhile `can-stop` allows no other one, and `wait` notices its return.
 pub fn allowed_stop_loses_nothing(stage: &Stage) -> Result<()> {
-    ends(stage, &["wait", "db", "--for=healthy", "--for=primary=db-1", "--timeout=2m"], 0)?;
-    let writers = Writers::start(&stage.cluster, &Target::Pod(0), 1, &stage.folder.join("acknowledged"))?;
-    let allowed = (0..3).find_map(|_| ask(stage, &["can-stop", "pod/db-1"]).ok().filter(|ended| ended.code == Some(0)));
+    ends(
+        stage,
+        &[
+            "wait",
+            "db",
+            "--for=healthy",
+            "--for=primary=db-1",
+            "--timeout=2m",
+        ],
+        0,
+    )?;
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Pod(0),
+        1,
+        &stage.folder.join("acknowledged"),
+    )?;
+    let allowed = (0..3).find_map(|_| {
+        ask(stage, &["can-stop", "pod/db-1"])
+            .ok()
+            .filter(|ended| ended.code == Some(0))
+    });
     let allowed = allowed.context("one of three healthy members may not stop")?;
-    ensure!(allowed.stdout.contains("returns by IST"), "it does not say how db-1 returns: {}", allowed.stdout);
-    stage.faults.delete_pods(&stage.cluster.namespace, &["db-1"])?;
+    ensure!(
+        allowed.stdout.contains("returns by IST"),
+        "it does not say how db-1 returns: {}",
+        allowed.stdout
+    );
+    stage
+        .faults
+        .delete_pods(&stage.cluster.namespace, &["db-1"])?;
     let refused = ends(stage, &["can-stop", "db-2"], 5)?;
-    eprintln!("         {}", refused.stdout.lines().nth(1).unwrap_or_default());
+    eprintln!(
+        "         {}",
+        refused.stdout.lines().nth(1).unwrap_or_default()
+    );
     let late = ends(stage, &["wait", "db", "--for=synced", "--timeout=3s"], 6)?;
-    ensure!(late.stdout.starts_with("timed out: not synced"), "{}", late.stdout);
+    ensure!(
+        late.stdout.starts_with("timed out: not synced"),
+        "{}",
+        late.stdout
+    );
     ends(stage, &["wait", "db", "--for=synced", "--timeout=2m"], 0)?;
     let written = writers.stop()?;
-    ensure!(written.errors == 0, "clients of db-0 saw errors: {written:?}");
+    ensure!(
+        written.errors == 0,
+        "clients of db-0 saw errors: {written:?}"
+    );
     stage.cluster.wait_healthy(SOON)?;
     oracle::check(&stage.cluster, &written.acknowledged)
 }
 
 /// The primary may not stop, a replica may; two servers of one node may not stop at once.
 pub fn replication_keeps_its_primary(stage: &Stage) -> Result<()> {
-    ends(stage, &["wait", "db", "--for=synced", "--for=primary=db-0", "--timeout=2m"], 0)?;
+    ends(
+        stage,
+        &[
+            "wait",
+            "db",
+            "--for=synced",
+            "--for=primary=db-0",
+            "--timeout=2m",
+        ],
+        0,
+    )?;
     let primary = ends(stage, &["can-stop", "db-0"], 5)?;
-    ensure!(primary.stdout.contains("it is the primary"), "{}", primary.stdout);
+    ensure!(
+        primary.stdout.contains("it is the primary"),
+        "{}",
+        primary.stdout
+    );
     ends(stage, &["can-stop", "db-1"], 0)?;
     let node = stage.cluster.pod(0)?.node()?.to_owned();
     ends(stage, &["can-stop", "--node", &node], 5)?;
-    ends(stage, &["wait", "db", "--for=primary=db-2", "--timeout=2s"], 6).map(drop)
+    ends(
+        stage,
+        &["wait", "db", "--for=primary=db-2", "--timeout=2s"],
+        6,
+    )
+    .map(drop)
 }

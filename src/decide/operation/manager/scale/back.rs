@@ -16,11 +16,17 @@ use super::{Operated, PASSES, call_off, suspended, tidy, way};
 
 /// The next step of the abort.
 pub fn taken_back(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Decision {
-    let Some(view) = manager::view(seen) else { return steering::unread() };
+    let Some(view) = manager::view(seen) else {
+        return steering::unread();
+    };
     if let Some(wait) = unobserved_change(seen) {
         return wait;
     }
-    let (now, before, told) = (Range::of(&seen.objects.stateful_set), memo.range, view.spec.replicas);
+    let (now, before, told) = (
+        Range::of(&seen.objects.stateful_set),
+        memo.range,
+        view.spec.replicas,
+    );
     // Another client has changed it: it stays as it is.
     if !ours(operated, told, before) {
         return Decision::Done;
@@ -31,7 +37,13 @@ pub fn taken_back(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Decision
         return go(call_off(seen, view, now, None));
     }
     if now.replicas > told {
-        return wait(format!("mariadb-operator has not removed the replica yet: {}", view.says()), LEAVE);
+        return wait(
+            format!(
+                "mariadb-operator has not removed the replica yet: {}",
+                view.says()
+            ),
+            LEAVE,
+        );
     }
     if let Some(pod) = leaving(seen, now) {
         return wait(format!("{} is stopping", pod.name), LEAVE);
@@ -48,7 +60,10 @@ fn ours(operated: &Operated, told: u32, before: Range) -> bool {
 }
 
 fn go(step: Step) -> Decision {
-    Decision::Go(Plan { steps: vec![step], ..Plan::default() })
+    Decision::Go(Plan {
+        steps: vec![step],
+        ..Plan::default()
+    })
 }
 
 fn leave_again(seen: &Snapshot, memo: &Memo, view: &OperatorView, now: Range) -> Decision {
@@ -60,7 +75,8 @@ fn leave_again(seen: &Snapshot, memo: &Memo, view: &OperatorView, now: Range) ->
         return Decision::Refuse(refusal.plugin(&format!("operation abort {}", seen.target.name)));
     }
     // A pod that never became a replica may be removed, if the others are healthy without it.
-    let others = way::formation(seen).and_then(|formation| formation.whole(seen, &BTreeSet::from([newest])));
+    let others =
+        way::formation(seen).and_then(|formation| formation.whole(seen, &BTreeSet::from([newest])));
     if let Err(why) = others {
         return wait(why, PASSES);
     }
@@ -69,17 +85,36 @@ fn leave_again(seen: &Snapshot, memo: &Memo, view: &OperatorView, now: Range) ->
     }
     let steps = (memo.range.replicas..now.replicas).rev().map(|left| {
         let pod = seen.pod_name(Ordinal(now.start + left));
-        let act = Action::Replicas { from: left + 1, to: left, failed: None };
-        Step::new(format!("remove {pod} again"), format!("let mariadb-operator remove {pod} again; its volume stays"), act)
+        let act = Action::Replicas {
+            from: left + 1,
+            to: left,
+            failed: None,
+        };
+        Step::new(
+            format!("remove {pod} again"),
+            format!("let mariadb-operator remove {pod} again; its volume stays"),
+            act,
+        )
     });
-    Decision::Go(Plan { steps: steps.collect(), ..Plan::default() })
+    Decision::Go(Plan {
+        steps: steps.collect(),
+        ..Plan::default()
+    })
 }
 
 /// The object requests what runs. The abort ends when the condition of the operator confirms that, too.
 fn ended(seen: &Snapshot, operated: &Operated, view: &OperatorView, before: Range) -> Decision {
-    let scaled = view.status.condition("ScaledOut").filter(|condition| condition.holds != Some(true) && !view.spec.suspended);
+    let scaled = view
+        .status
+        .condition("ScaledOut")
+        .filter(|condition| condition.holds != Some(true) && !view.spec.suspended);
     if let Some(condition) = scaled {
-        return wait(format!("mariadb-operator has not cancelled the scale-out yet: ScaledOut is {condition}"), PASSES);
+        return wait(
+            format!(
+                "mariadb-operator has not cancelled the scale-out yet: ScaledOut is {condition}"
+            ),
+            PASSES,
+        );
     }
     // A PVC that is unknown or still in use is left where it is: the abort does not depend on it.
     match tidy(seen, view) {
@@ -99,7 +134,12 @@ pub fn settled(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Option<Step
     if view.spec.replicas != now.replicas {
         return Some(call_off(seen, view, now, None));
     }
-    let newest = now.ordinals().next_back().filter(|newest| newest.0 >= memo.range.end())?;
+    let newest = now
+        .ordinals()
+        .next_back()
+        .filter(|newest| newest.0 >= memo.range.end())?;
     let pod = seen.members.get(&newest)?.pod.as_ref()?;
-    pod.unscheduled.is_some().then(|| call_off(seen, view, now.with(now.replicas - 1), None))
+    pod.unscheduled
+        .is_some()
+        .then(|| call_off(seen, view, now.with(now.replicas - 1), None))
 }

@@ -17,7 +17,9 @@ use serde::{Deserialize, Serialize};
 use crate::decide::operation::action::{Action, Range};
 use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::does_not_start;
-use crate::decide::operation::gates::{AGREE, JOIN, LEAVE, leaving, observed, unobserved_change, wait};
+use crate::decide::operation::gates::{
+    AGREE, JOIN, LEAVE, leaving, observed, unobserved_change, wait,
+};
 use crate::decide::operation::learned::Learned;
 use crate::decide::operation::manager::{self, steering};
 use crate::decide::operation::memo::Memo;
@@ -64,7 +66,11 @@ impl Procedure for Operated {
     }
 
     fn abort_summary(&self, seen: &Snapshot, memo: &Memo, mut reverted: Completion) -> Completion {
-        let (name, replicas, before) = (&seen.target.name, seen.objects.stateful_set.replicas, memo.range.replicas);
+        let (name, replicas, before) = (
+            &seen.target.name,
+            seen.objects.stateful_set.replicas,
+            memo.range.replicas,
+        );
         if self.replicas < before && replicas < before {
             reverted.message = format!(
                 "The scale of {name} was ended with {replicas} members: a replica that was removed returns only as a new one."
@@ -79,7 +85,11 @@ impl Procedure for Operated {
 
     fn confirmed(&self, first: &Snapshot, second: &Snapshot, aborting: bool) -> Result<(), String> {
         // An abort may remove a server that never became a replica.
-        if aborting { Ok(()) } else { way::formation(first)?.confirmed(first, second) }
+        if aborting {
+            Ok(())
+        } else {
+            way::formation(first)?.confirmed(first, second)
+        }
     }
 
     fn settled(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Option<Step> {
@@ -107,7 +117,9 @@ impl Procedure for Operated {
     /// The user has also corrected what failed.
     fn adopts(&mut self, seen: &Snapshot, _begun: &[Begun]) -> bool {
         self.failed = None;
-        if let Some(view) = manager::view(seen).filter(|view| !self.told.contains(&view.spec.replicas)) {
+        if let Some(view) =
+            manager::view(seen).filter(|view| !self.told.contains(&view.spec.replicas))
+        {
             self.told = vec![view.spec.replicas];
         }
         false
@@ -117,16 +129,26 @@ impl Procedure for Operated {
 /// `None`: no operator manages the cluster.
 pub fn begin(asked: &ScaleRequest, seen: &Snapshot) -> Result<Option<Beginning<Operated>>, Why> {
     let now = Range::of(&seen.objects.stateful_set);
-    manager::view(seen).map(|view| scaled(seen, view, asked.replicas, now)).transpose()
+    manager::view(seen)
+        .map(|view| scaled(seen, view, asked.replicas, now))
+        .transpose()
 }
 
-fn scaled(seen: &Snapshot, view: &OperatorView, replicas: u32, now: Range) -> Result<Beginning<Operated>, Why> {
+fn scaled(
+    seen: &Snapshot,
+    view: &OperatorView,
+    replicas: u32,
+    now: Range,
+) -> Result<Beginning<Operated>, Why> {
     let name = &seen.target.name;
     if view.spec.replicas != now.replicas {
         return Ok(Beginning::Refuse(pending(seen, view, now)));
     }
     if replicas == now.replicas {
-        return Ok(Beginning::Nothing(format!("{name} has {} already: there is nothing to do", members(replicas))));
+        return Ok(Beginning::Nothing(format!(
+            "{name} has {} already: there is nothing to do",
+            members(replicas)
+        )));
     }
     if view.spec.suspended {
         return Ok(Beginning::Refuse(suspended(seen, view)));
@@ -134,7 +156,8 @@ fn scaled(seen: &Snapshot, view: &OperatorView, replicas: u32, now: Range) -> Re
     observed(seen)?;
     let out = replicas > now.replicas;
     let refusal = if out {
-        way::out(seen, view, now, replicas)?.map_or_else(|| way::left(seen, view), |refusal| Ok(Some(refusal)))?
+        way::out(seen, view, now, replicas)?
+            .map_or_else(|| way::left(seen, view), |refusal| Ok(Some(refusal)))?
     } else {
         way::inwards(seen, view, now, replicas)
     };
@@ -147,32 +170,54 @@ fn scaled(seen: &Snapshot, view: &OperatorView, replicas: u32, now: Range) -> Re
         because = way::spared(seen, now, replicas)?;
     }
     if !because.is_empty() {
-        let summary = format!("{name} is not healthy, or mariadb-operator is changing it, so spec.replicas is not changed now");
-        let refusal = Refusal::new(&rules::SAFE_WAY_CLOSED, summary).because(because).plugin(&format!("status {name}"));
+        let summary = format!(
+            "{name} is not healthy, or mariadb-operator is changing it, so spec.replicas is not changed now"
+        );
+        let refusal = Refusal::new(&rules::SAFE_WAY_CLOSED, summary)
+            .because(because)
+            .plugin(&format!("status {name}"));
         return Ok(Beginning::Refuse(refusal));
     }
-    let operated = Operated { replicas, told: vec![now.replicas], reached: now.replicas, failed: None };
+    let operated = Operated {
+        replicas,
+        told: vec![now.replicas],
+        reached: now.replicas,
+        failed: None,
+    };
     Ok(Beginning::of(seen, operated))
 }
 
 /// The refusal while the operator has not completed an earlier change.
 fn pending(seen: &Snapshot, view: &OperatorView, now: Range) -> Refusal {
     let name = &seen.target.name;
-    let summary = format!("mariadb-operator has not completed an earlier change of the number of replicas of {name}");
-    let said = view.status.condition("ScaledOut").map(|said| format!("condition ScaledOut of MariaDB {}: {said}", view.name));
+    let summary = format!(
+        "mariadb-operator has not completed an earlier change of the number of replicas of {name}"
+    );
+    let said = view
+        .status
+        .condition("ScaledOut")
+        .map(|said| format!("condition ScaledOut of MariaDB {}: {said}", view.name));
     let back = format!("{{\"spec\":{{\"replicas\":{}}}}}", now.replicas);
     Refusal::new(&rules::SAFE_WAY_CLOSED, summary)
         .because([
-            format!("spec.replicas of MariaDB {}: {}", view.name, view.spec.replicas),
+            format!(
+                "spec.replicas of MariaDB {}: {}",
+                view.name, view.spec.replicas
+            ),
             format!("spec.replicas of the StatefulSet: {}", now.replicas),
         ])
         .because(said)
-        .kubectl(&format!("patch mariadbs.{} {} --type=merge -p {back}", view.group.name(), view.name))
+        .kubectl(&format!(
+            "patch mariadbs.{} {} --type=merge -p {back}",
+            view.group.name(),
+            view.name
+        ))
 }
 
 fn suspended(seen: &Snapshot, view: &OperatorView) -> Refusal {
     let name = &seen.target.name;
-    let summary = format!("mariadb-operator is suspended for {name}: it would scale only after `unsuspend`");
+    let summary =
+        format!("mariadb-operator is suspended for {name}: it would scale only after `unsuspend`");
     Refusal::new(&rules::SAFE_WAY_CLOSED, summary)
         .because([format!("spec.suspend of MariaDB {}: true", view.name)])
         .plugin(&format!("unsuspend {name}"))
@@ -184,7 +229,9 @@ fn whole(seen: &Snapshot) -> Result<(), String> {
 }
 
 fn decide(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Result<Decision, Why> {
-    let Some(view) = manager::view(seen) else { return Ok(steering::unread()) };
+    let Some(view) = manager::view(seen) else {
+        return Ok(steering::unread());
+    };
     if !operated.told.contains(&view.spec.replicas) {
         return Ok(Decision::Refuse(told_otherwise(view, operated)));
     }
@@ -197,13 +244,21 @@ fn decide(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Result<Decision,
     }
     if view.spec.suspended {
         let name = &seen.target.name;
-        return Ok(Decision::Refuse(suspended(seen, view).plugin(&format!("operation abort {name}"))));
+        return Ok(Decision::Refuse(
+            suspended(seen, view).plugin(&format!("operation abort {name}")),
+        ));
     }
     if now.replicas < told {
         return Ok(coming(seen, view, operated, now));
     }
     if now.replicas > told {
-        return Ok(wait(format!("mariadb-operator has not removed the replica yet: {}", view.says()), LEAVE));
+        return Ok(wait(
+            format!(
+                "mariadb-operator has not removed the replica yet: {}",
+                view.says()
+            ),
+            LEAVE,
+        ));
     }
     if let Some(pod) = leaving(seen, now) {
         return Ok(wait(format!("{} is stopping", pod.name), LEAVE));
@@ -212,7 +267,10 @@ fn decide(seen: &Snapshot, memo: &Memo, operated: &Operated) -> Result<Decision,
 }
 
 fn told_otherwise(view: &OperatorView, operated: &Operated) -> Refusal {
-    let summary = format!("another client changed MariaDB {} during this operation; nothing was overwritten", view.name);
+    let summary = format!(
+        "another client changed MariaDB {} during this operation; nothing was overwritten",
+        view.name
+    );
     let left = operated.told.last().copied().unwrap_or(operated.replicas);
     Refusal::new(&rules::CHANGED_OUTSIDE, summary).because([
         format!("this operation wrote: spec.replicas {left}"),
@@ -239,24 +297,47 @@ fn coming(seen: &Snapshot, view: &OperatorView, operated: &Operated, now: Range)
         return wait(way::doing(seen, view, operated, now), JOIN);
     };
     let step = call_off(seen, view, now, Some(failed));
-    Decision::Go(Plan { steps: vec![Step { emergency: true, ..step }], ..Plan::default() })
+    Decision::Go(Plan {
+        steps: vec![Step {
+            emergency: true,
+            ..step
+        }],
+        ..Plan::default()
+    })
 }
 
 /// Cancels a change before the operator has applied it to the StatefulSet.
 fn call_off(seen: &Snapshot, view: &OperatorView, now: Range, failed: Option<String>) -> Step {
-    let act = Action::Replicas { from: view.spec.replicas, to: now.replicas, failed };
-    let say = format!("cancel the change in mariadb-operator: {} keeps {}", seen.target.name, members(now.replicas));
+    let act = Action::Replicas {
+        from: view.spec.replicas,
+        to: now.replicas,
+        failed,
+    };
+    let say = format!(
+        "cancel the change in mariadb-operator: {} keeps {}",
+        seen.target.name,
+        members(now.replicas)
+    );
     Step::new(format!("settle at {} replicas", now.replicas), say, act).reverting()
 }
 
 /// The StatefulSet has as many pods as the object requests.
-fn standing(seen: &Snapshot, memo: &Memo, view: &OperatorView, operated: &Operated, now: Range) -> Result<Decision, Why> {
+fn standing(
+    seen: &Snapshot,
+    memo: &Memo,
+    view: &OperatorView,
+    operated: &Operated,
+    now: Range,
+) -> Result<Decision, Why> {
     let busy = way::busy(seen, view);
     if busy.is_empty()
         && let Ok(formation) = way::formation(seen)
         && let Some(step) = formation.closing(seen, |ordinal| ordinal.0 >= memo.range.end())
     {
-        return Ok(Decision::Go(Plan { steps: vec![step], ..Plan::default() }));
+        return Ok(Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }));
     }
     if let Err(why) = whole(seen) {
         return Ok(not_whole(seen, memo, now, why));
@@ -281,16 +362,29 @@ fn standing(seen: &Snapshot, memo: &Memo, view: &OperatorView, operated: &Operat
         Ordering::Equal => Decision::Done,
     };
     Ok(match (tidies, decision) {
-        (Some(step), Decision::Go(plan)) => Decision::Go(Plan { steps: [vec![step], plan.steps].concat(), ..plan }),
-        (Some(step), Decision::Done) => Decision::Go(Plan { steps: vec![step], ..Plan::default() }),
+        (Some(step), Decision::Go(plan)) => Decision::Go(Plan {
+            steps: [vec![step], plan.steps].concat(),
+            ..plan
+        }),
+        (Some(step), Decision::Done) => Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        }),
         (_, decision) => decision,
     })
 }
 
 fn not_whole(seen: &Snapshot, memo: &Memo, now: Range, why: String) -> Decision {
-    let newest = now.ordinals().next_back().filter(|newest| newest.0 >= memo.range.end());
-    let Some(newest) = newest else { return wait(why, AGREE) };
-    let why = does_not_start(seen, newest).map_or(why, |stuck| format!("{} does not start: {stuck}", seen.pod_name(newest)));
+    let newest = now
+        .ordinals()
+        .next_back()
+        .filter(|newest| newest.0 >= memo.range.end());
+    let Some(newest) = newest else {
+        return wait(why, AGREE);
+    };
+    let why = does_not_start(seen, newest).map_or(why, |stuck| {
+        format!("{} does not start: {stuck}", seen.pod_name(newest))
+    });
     wait(why, JOIN)
 }
 
@@ -298,18 +392,43 @@ fn not_whole(seen: &Snapshot, memo: &Memo, now: Range, why: String) -> Decision 
 /// operation. `Err`: what has to end first.
 fn tidy(seen: &Snapshot, view: &OperatorView) -> Result<Result<Option<Step>, Decision>, Why> {
     if let Some(backup) = way::backup(seen, view)? {
-        return Ok(Err(wait(format!("mariadb-operator has not removed PhysicalBackup {} yet", backup.name), PASSES)));
+        return Ok(Err(wait(
+            format!(
+                "mariadb-operator has not removed PhysicalBackup {} yet",
+                backup.name
+            ),
+            PASSES,
+        )));
     }
-    let Some(claim) = way::leaked(seen, view)? else { return Ok(Ok(None)) };
+    let Some(claim) = way::leaked(seen, view)? else {
+        return Ok(Ok(None));
+    };
     if claim.deletion.is_some() {
-        return Ok(Err(wait(format!("PVC {} is being deleted", claim.name), AGREE)));
+        return Ok(Err(wait(
+            format!("PVC {} is being deleted", claim.name),
+            AGREE,
+        )));
     }
-    let say = format!("delete PVC {}, which is left over from the backup of mariadb-operator", claim.name);
-    let act = Action::DeleteClaim { name: claim.name.clone(), uid: claim.uid.clone() };
-    Ok(Ok(Some(Step { unasked: true, ..Step::new(format!("delete {}", claim.name), say, act) })))
+    let say = format!(
+        "delete PVC {}, which is left over from the backup of mariadb-operator",
+        claim.name
+    );
+    let act = Action::DeleteClaim {
+        name: claim.name.clone(),
+        uid: claim.uid.clone(),
+    };
+    Ok(Ok(Some(Step {
+        unasked: true,
+        ..Step::new(format!("delete {}", claim.name), say, act)
+    })))
 }
 
-fn further(seen: &Snapshot, view: &OperatorView, operated: &Operated, now: Range) -> Result<Decision, Why> {
+fn further(
+    seen: &Snapshot,
+    view: &OperatorView,
+    operated: &Operated,
+    now: Range,
+) -> Result<Decision, Why> {
     if let Some(refusal) = way::out(seen, view, now, operated.replicas)? {
         return Ok(Decision::Refuse(midway(seen, refusal)));
     }
@@ -321,7 +440,11 @@ fn further(seen: &Snapshot, view: &OperatorView, operated: &Operated, now: Range
         );
         told(format!("add {pod}"), say, replicas, replicas + 1)
     });
-    Ok(Decision::Go(Plan { steps: steps.collect(), notes: notes_out(seen, view, operated, now), ..Plan::default() }))
+    Ok(Decision::Go(Plan {
+        steps: steps.collect(),
+        notes: notes_out(seen, view, operated, now),
+        ..Plan::default()
+    }))
 }
 
 /// A refusal between two steps: `pvc prune` requires that the operation is aborted first.
@@ -330,11 +453,21 @@ fn midway(seen: &Snapshot, refusal: Refusal) -> Refusal {
     if refusal.rule != &rules::LEFT_OF_OPERATOR {
         return refusal.plugin(&format!("operation resume {name}"));
     }
-    let first = Refusal::new(refusal.rule, refusal.summary).because(refusal.because).plugin(&format!("operation abort {name}"));
-    Refusal { by_hand: [first.by_hand, refusal.by_hand].concat(), ..first }
+    let first = Refusal::new(refusal.rule, refusal.summary)
+        .because(refusal.because)
+        .plugin(&format!("operation abort {name}"));
+    Refusal {
+        by_hand: [first.by_hand, refusal.by_hand].concat(),
+        ..first
+    }
 }
 
-fn fewer(seen: &Snapshot, view: &OperatorView, operated: &Operated, now: Range) -> Result<Decision, Why> {
+fn fewer(
+    seen: &Snapshot,
+    view: &OperatorView,
+    operated: &Operated,
+    now: Range,
+) -> Result<Decision, Why> {
     if let Some(refusal) = way::inwards(seen, view, now, operated.replicas) {
         return Ok(Decision::Refuse(midway(seen, refusal)));
     }
@@ -347,18 +480,42 @@ fn fewer(seen: &Snapshot, view: &OperatorView, operated: &Operated, now: Range) 
         let say = format!("let mariadb-operator remove {pod}, and wait until it is gone and the others are healthy");
         told(format!("remove {pod}"), say, left + 1, left)
     });
-    Ok(Decision::Go(Plan { steps: steps.collect(), notes: notes_in(seen, operated, now), ..Plan::default() }))
+    Ok(Decision::Go(Plan {
+        steps: steps.collect(),
+        notes: notes_in(seen, operated, now),
+        ..Plan::default()
+    }))
 }
 
 /// Changes `spec.replicas` by one, and can be reverted.
 fn told(id: String, say: String, from: u32, to: u32) -> Step {
-    let undo = Some(Action::Replicas { from: to, to: from, failed: None });
-    Step { undo, ..Step::new(id, say, Action::Replicas { from, to, failed: None }) }
+    let undo = Some(Action::Replicas {
+        from: to,
+        to: from,
+        failed: None,
+    });
+    Step {
+        undo,
+        ..Step::new(
+            id,
+            say,
+            Action::Replicas {
+                from,
+                to,
+                failed: None,
+            },
+        )
+    }
 }
 
 fn notes_out(seen: &Snapshot, view: &OperatorView, operated: &Operated, now: Range) -> Vec<String> {
     let (name, temporary) = (&seen.target.name, way::temporary(view));
-    let new = names(seen, now.with(operated.replicas).ordinals().skip(now.replicas as usize));
+    let new = names(
+        seen,
+        now.with(operated.replicas)
+            .ordinals()
+            .skip(now.replicas as usize),
+    );
     let model = view.spec.seeds_from.as_deref().unwrap_or_default();
     vec![
         format!(
@@ -377,12 +534,18 @@ fn notes_in(seen: &Snapshot, operated: &Operated, now: Range) -> Vec<String> {
     let name = &seen.target.name;
     let removed = names(seen, now.ordinals().skip(operated.replicas as usize));
     let volumes = if seen.objects.stateful_set.deletes_claims_when_scaled {
-        format!("whenScaled is Delete: Kubernetes deletes the volumes of {removed} with their pods.")
+        format!(
+            "whenScaled is Delete: Kubernetes deletes the volumes of {removed} with their pods."
+        )
     } else {
         format!(
             "The volumes of {removed} stay, and mariadb-operator adds no replica there until you delete them (`kubectl mariadb pvc prune \
              {name}`)."
         )
     };
-    vec![volumes, "`operation abort` does not bring back a removed replica: it returns only as a new one.".to_owned()]
+    vec![
+        volumes,
+        "`operation abort` does not bring back a removed replica: it returns only as a new one."
+            .to_owned(),
+    ]
 }

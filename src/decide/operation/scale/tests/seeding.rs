@@ -25,11 +25,20 @@ fn a_claim_is_made_as_the_set_would_make_it_with_room_for_the_copy() {
     let like = json!({"spec": {"resources": {"requests": {"storage": "8Gi"}}}});
     let made = claim(&set(), "data", "db-3", &like, "noon").unwrap();
     assert_eq!(made["metadata"]["name"], "data-db-3");
-    assert_eq!(made["metadata"]["labels"], json!({"team": "shop", "app": "db"}));
-    assert_eq!(made["metadata"]["annotations"], json!({"kept": "yes", MADE_BY: "noon"}));
+    assert_eq!(
+        made["metadata"]["labels"],
+        json!({"team": "shop", "app": "db"})
+    );
+    assert_eq!(
+        made["metadata"]["annotations"],
+        json!({"kept": "yes", MADE_BY: "noon"})
+    );
     assert_eq!(made["spec"]["storageClassName"], "fast");
     assert_eq!(made["spec"]["resources"]["requests"]["storage"], "8Gi");
-    assert!(claim(&set(), "data", "db-3", &json!({}), "noon").is_err(), "a size that is not known is no size");
+    assert!(
+        claim(&set(), "data", "db-3", &json!({}), "noon").is_err(),
+        "a size that is not known is no size"
+    );
     assert!(claim(&set(), "logs", "db-3", &like, "noon").is_err());
 }
 
@@ -49,17 +58,35 @@ fn a_scale_in_of_replicas_adds_none() {
 fn each_new_replica_gets_a_volume_a_copy_and_a_pod_in_this_order() {
     let seen = healthy_replication();
     let mut memo = begun(&to(5), &seen).unwrap();
-    let of = |pod: &str| [format!("make the volume of {pod}"), format!("seed {pod}"), format!("start {pod}")];
-    assert_eq!(ids(&plan(&seen, &memo).unwrap()), [of("db-3"), of("db-4")].concat());
+    let of = |pod: &str| {
+        [
+            format!("make the volume of {pod}"),
+            format!("seed {pod}"),
+            format!("start {pod}"),
+        ]
+    };
+    assert_eq!(
+        ids(&plan(&seen, &memo).unwrap()),
+        [of("db-3"), of("db-4")].concat()
+    );
     // It continues with what it has created, as long as that exists.
     let mut there = seen.clone();
     let mut made = claims(&mut there)[2].clone();
     (made.name, made.uid) = ("data-db-3".to_owned(), "new".to_owned());
     claims(&mut there).push(made);
     let seeding = memo.scale().seeding.as_mut().unwrap();
-    seeding.made.insert("data-db-3".to_owned(), "new".to_owned());
-    assert_eq!(ids(&plan(&there, &memo).unwrap())[..2], ["seed db-3", "start db-3"]);
-    assert_eq!(unused(&there, memo.scale()).len(), 1, "no server ever ran on it");
+    seeding
+        .made
+        .insert("data-db-3".to_owned(), "new".to_owned());
+    assert_eq!(
+        ids(&plan(&there, &memo).unwrap())[..2],
+        ["seed db-3", "start db-3"]
+    );
+    assert_eq!(
+        unused(&there, memo.scale()).len(),
+        1,
+        "no server ever ran on it"
+    );
     memo.scale().seeding.as_mut().unwrap().seeded = BTreeSet::from([Ordinal(3)]);
     assert_eq!(ids(&plan(&there, &memo).unwrap())[0], "start db-3");
     // Another client has replaced it: whether it has a copy is unknown, and this operation must not delete it.
@@ -68,6 +95,7 @@ fn each_new_replica_gets_a_volume_a_copy_and_a_pod_in_this_order() {
     assert!(unused(&there, memo.scale()).is_empty());
     // As soon as its pod exists, it is the volume of a member.
     let scale = memo.scale();
-    (scale.reached, scale.seeding.as_mut().unwrap().made) = (4, [("data-db-3".to_owned(), "another".to_owned())].into());
+    (scale.reached, scale.seeding.as_mut().unwrap().made) =
+        (4, [("data-db-3".to_owned(), "another".to_owned())].into());
     assert!(unused(&there, scale).is_empty());
 }

@@ -11,7 +11,10 @@ use crate::model::snapshot::Snapshot;
 
 /// The notes of the plan. `position`: what the new primary will have applied.
 pub fn notes(seen: &Snapshot, primary_move: &PrimaryMove, position: &GtidList) -> Vec<String> {
-    let (old, new) = (seen.pod_name(primary_move.from), seen.pod_name(primary_move.to));
+    let (old, new) = (
+        seen.pod_name(primary_move.from),
+        seen.pod_name(primary_move.to),
+    );
     let always = [
         format!(
             "{new} has everything up to {position}. What {old} has committed after that is lost for clients; it can be saved to a file \
@@ -32,7 +35,10 @@ pub fn notes(seen: &Snapshot, primary_move: &PrimaryMove, position: &GtidList) -
 
 /// The settings of the old primary cannot be read, so those of the new one stay as they are.
 fn semi_sync(seen: &Snapshot, primary_move: &PrimaryMove) -> Option<String> {
-    let (pod, new) = (seen.pod_name(primary_move.to), server(seen, primary_move.to)?);
+    let (pod, new) = (
+        seen.pod_name(primary_move.to),
+        server(seen, primary_move.to)?,
+    );
     if !new.semi_sync.as_primary {
         let note = format!(
             "Commits on {pod} do not wait for a replica until you run `SET GLOBAL rpl_semi_sync_master_enabled = ON` there."
@@ -43,14 +49,19 @@ fn semi_sync(seen: &Snapshot, primary_move: &PrimaryMove) -> Option<String> {
         .expected()
         .map(|(ordinal, _)| ordinal)
         .filter(|ordinal| *ordinal != primary_move.from && primary_move.attaches(*ordinal));
-    let is_acknowledged = replicas.any(|ordinal| server(seen, ordinal).is_some_and(|replica| replica.semi_sync.as_replica));
+    let is_acknowledged = replicas
+        .any(|ordinal| server(seen, ordinal).is_some_and(|replica| replica.semi_sync.as_replica));
     let timeout = new.semi_sync_timeout_ms.filter(|_| !is_acknowledged)?;
     Some(format!(
         "{pod} has no semi-synchronous replica: its first commit may wait for {timeout} ms (rpl_semi_sync_master_timeout)."
     ))
 }
 
-fn detached(seen: &Snapshot, replicas: &[(Ordinal, String)], primary: Ordinal) -> impl Iterator<Item = String> {
+fn detached(
+    seen: &Snapshot,
+    replicas: &[(Ordinal, String)],
+    primary: Ordinal,
+) -> impl Iterator<Item = String> {
     replicas.iter().map(move |(ordinal, why)| {
         let (pod, new) = (seen.pod_name(*ordinal), seen.pod_name(primary));
         format!("{pod} is left as it is, and does not replicate from {new}: it {why}. `kubectl mariadb rebuild {pod}` replaces its data.")
@@ -61,8 +72,11 @@ fn detached(seen: &Snapshot, replicas: &[(Ordinal, String)], primary: Ordinal) -
 #[must_use]
 pub fn remarks(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) -> Vec<String> {
     let (new, name) = (seen.pod_name(switchover.to), &seen.target.name);
-    let absent =
-        seen.objects.stateful_set.wanted().filter(|ordinal| *ordinal != switchover.to && server(seen, *ordinal).is_none());
+    let absent = seen
+        .objects
+        .stateful_set
+        .wanted()
+        .filter(|ordinal| *ordinal != switchover.to && server(seen, *ordinal).is_none());
     let absent = absent.map(|ordinal| {
         let (pod, state) = (seen.pod_name(ordinal), if ordinal == switchover.from { "run" } else { "respond" });
         format!(
@@ -70,22 +84,39 @@ pub fn remarks(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary)
         )
     });
     let old = seen.pod_name(switchover.from);
-    let writable = starts_writable(seen, switchover.from)
-        .then(|| format!("{old} is writable again after every restart: set read_only=ON in its configuration."));
-    absent.chain(detached(seen, &failed.detached, switchover.to)).chain(writable).chain(left_behind(seen, switchover)).collect()
+    let writable = starts_writable(seen, switchover.from).then(|| {
+        format!(
+            "{old} is writable again after every restart: set read_only=ON in its configuration."
+        )
+    });
+    absent
+        .chain(detached(seen, &failed.detached, switchover.to))
+        .chain(writable)
+        .chain(left_behind(seen, switchover))
+        .collect()
 }
 
 /// Why an old primary that is back does not replicate from the new one.
 fn left_behind(seen: &Snapshot, switchover: &Switchover) -> Option<String> {
     let (old, new) = (seen.pod_name(switchover.from), seen.pod_name(switchover.to));
     let returned = server(seen, switchover.from)?;
-    if let Some(primary) = server(seen, switchover.to).filter(|primary| written_alone(returned, primary).is_some()) {
-        let errant: Vec<String> = returned.errant(primary).iter().map(ToString::to_string).collect();
+    if let Some(primary) =
+        server(seen, switchover.to).filter(|primary| written_alone(returned, primary).is_some())
+    {
+        let errant: Vec<String> = returned
+            .errant(primary)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
         return Some(format!(
             "{old} has transactions that {new} lacks ({}), so it does not replicate. `kubectl mariadb rebuild {old}` replaces its data.",
             errant.join(", ")
         ));
     }
-    let alone = || format!("{old} is back and replicates from no server: `kubectl mariadb status` says how to change that.");
+    let alone = || {
+        format!(
+            "{old} is back and replicates from no server: `kubectl mariadb status` says how to change that."
+        )
+    };
     returned.channels.is_empty().then(alone)
 }

@@ -9,8 +9,8 @@ use crate::model::position::Position;
 use crate::model::recovered::LastStart;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    cut_off, files_of, fixture, galera, galera_of, healthy_galera, healthy_replication, moment, server, server_of, single,
-    split_brain, zero_uuid,
+    cut_off, files_of, fixture, galera, galera_of, healthy_galera, healthy_replication, moment,
+    server, server_of, single, split_brain, zero_uuid,
 };
 use crate::model::wsrep::{ClusterStatus, LocalState};
 
@@ -20,7 +20,12 @@ mod verdicts;
 
 pub(super) fn cases() -> Vec<Case> {
     vec![
-        Case { rule: &rule::NO_PRIMARY, base: healthy_galera, hit: no_member_primary, miss: |seen| non_primary(seen, 2) },
+        Case {
+            rule: &rule::NO_PRIMARY,
+            base: healthy_galera,
+            hit: no_member_primary,
+            miss: |seen| non_primary(seen, 2),
+        },
         Case {
             rule: &rule::ALL_DOWN,
             base: healthy_galera,
@@ -68,7 +73,12 @@ pub(super) fn cases() -> Vec<Case> {
             },
             miss: no_member_primary,
         },
-        Case { rule: &rule::ZERO_UUID, base: zero_uuid, hit: nothing, miss: |seen| *seen = healthy_galera() },
+        Case {
+            rule: &rule::ZERO_UUID,
+            base: zero_uuid,
+            hit: nothing,
+            miss: |seen| *seen = healthy_galera(),
+        },
         Case {
             rule: &rule::STATE_DIFFERS,
             base: healthy_galera,
@@ -97,9 +107,24 @@ pub(super) fn cases() -> Vec<Case> {
                 (0..3).for_each(|ordinal| server_of(seen, ordinal).galera = None);
             },
         },
-        Case { rule: &rule::PARTITIONED, base: cut_off, hit: nothing, miss: no_member_primary },
-        Case { rule: &rule::ZOMBIE, base: healthy_galera, hit: |seen| zombie(seen, 2), miss: |seen| inconsistent(seen, 2) },
-        Case { rule: &rule::INCONSISTENT, base: healthy_galera, hit: |seen| inconsistent(seen, 2), miss: |seen| zombie(seen, 2) },
+        Case {
+            rule: &rule::PARTITIONED,
+            base: cut_off,
+            hit: nothing,
+            miss: no_member_primary,
+        },
+        Case {
+            rule: &rule::ZOMBIE,
+            base: healthy_galera,
+            hit: |seen| zombie(seen, 2),
+            miss: |seen| inconsistent(seen, 2),
+        },
+        Case {
+            rule: &rule::INCONSISTENT,
+            base: healthy_galera,
+            hit: |seen| inconsistent(seen, 2),
+            miss: |seen| zombie(seen, 2),
+        },
         Case {
             rule: &rule::LIMBO,
             base: healthy_galera,
@@ -109,7 +134,12 @@ pub(super) fn cases() -> Vec<Case> {
                 no_sql_after_crash(seen, 1);
             },
         },
-        Case { rule: &rule::NEEDS_RECOVERY, base: healthy_galera, hit: all_crash, miss: limbo },
+        Case {
+            rule: &rule::NEEDS_RECOVERY,
+            base: healthy_galera,
+            hit: all_crash,
+            miss: limbo,
+        },
         Case {
             rule: &rule::JOINING,
             base: healthy_galera,
@@ -242,15 +272,20 @@ pub(super) fn cases() -> Vec<Case> {
             rule: &rule::BOOTSTRAP_SWITCH,
             base: healthy_galera,
             hit: |seen| {
-                files_of(seen, 0).bootstrap_switches = vec!["file /etc/mysql/conf.d/1-bootstrap.cnf".to_owned()];
+                files_of(seen, 0).bootstrap_switches =
+                    vec!["file /etc/mysql/conf.d/1-bootstrap.cnf".to_owned()];
             },
-            miss: |seen| files_of(seen, 0).bootstrap_switches = vec!["flag --wsrep-new-cluster of the running server".to_owned()],
+            miss: |seen| {
+                files_of(seen, 0).bootstrap_switches =
+                    vec!["flag --wsrep-new-cluster of the running server".to_owned()]
+            },
         },
         Case {
             rule: &rule::BOOTSTRAP_IN_TEMPLATE,
             base: healthy_galera,
             hit: |seen| {
-                seen.objects.stateful_set.layout.bootstrap_switches = vec!["args: --wsrep-new-cluster".to_owned()];
+                seen.objects.stateful_set.layout.bootstrap_switches =
+                    vec!["args: --wsrep-new-cluster".to_owned()];
             },
             miss: nothing,
         },
@@ -260,7 +295,9 @@ pub(super) fn cases() -> Vec<Case> {
             hit: |seen| {
                 (0..3).for_each(|ordinal| galera_of(seen, ordinal).status.cached_downto = None);
             },
-            miss: |seen| (1..3).for_each(|ordinal| galera_of(seen, ordinal).status.cached_downto = None),
+            miss: |seen| {
+                (1..3).for_each(|ordinal| galera_of(seen, ordinal).status.cached_downto = None)
+            },
         },
         Case {
             rule: &rule::GCACHE_SHORT,
@@ -377,19 +414,31 @@ fn replace(seen: &mut Snapshot, ordinal: u32, recorded: &str) {
 }
 
 pub(in crate::decide) fn zombie(seen: &mut Snapshot, ordinal: u32) {
-    replace(seen, ordinal, fixture!("galera-10.11/zombie-disconnected-n3-status.tsv"));
+    replace(
+        seen,
+        ordinal,
+        fixture!("galera-10.11/zombie-disconnected-n3-status.tsv"),
+    );
 }
 
 pub(in crate::decide) fn inconsistent(seen: &mut Snapshot, ordinal: u32) {
-    replace(seen, ordinal, fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"));
+    replace(
+        seen,
+        ordinal,
+        fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"),
+    );
 }
 
 /// The others run without this member.
 pub(in crate::decide) fn out_of_view(seen: &mut Snapshot, ordinal: u32) {
     for other in (0..3).filter(|other| *other != ordinal) {
-        let Fact::Known(server) = &mut member_of(seen, other).server else { continue };
+        let Fact::Known(server) = &mut member_of(seen, other).server else {
+            continue;
+        };
         let galera = server.galera.as_mut().unwrap();
-        galera.view.retain(|row| row.name != Ordinal(ordinal).pod("db"));
+        galera
+            .view
+            .retain(|row| row.name != Ordinal(ordinal).pod("db"));
         galera.status.cluster_weight = Some(2);
     }
 }
@@ -398,7 +447,11 @@ pub(in crate::decide) fn out_of_view(seen: &mut Snapshot, ordinal: u32) {
 pub(in crate::decide) fn no_sql_after_crash(seen: &mut Snapshot, ordinal: u32) {
     quiet(seen, ordinal);
     out_of_view(seen, ordinal);
-    files_of(seen, ordinal).process = ServerProcess::Running { pid: 1, state: 'S', listening: vec![4567] };
+    files_of(seen, ordinal).process = ServerProcess::Running {
+        pid: 1,
+        state: 'S',
+        listening: vec![4567],
+    };
     container_of(seen, ordinal).restarts = 1;
     container_of(seen, ordinal).last_end = Some(end("Error", 137, 25));
 }
@@ -438,7 +491,13 @@ fn copying(seen: &mut Snapshot, percent: u64) {
     transfer(seen, 2);
     let copying = |side, peer: Option<&str>, mib: u64| {
         let (method, peer, bytes) = ("rsync".to_owned(), peer.map(str::to_owned), Some(mib << 20));
-        Some(Copying { side, method, seconds: 20, peer, bytes })
+        Some(Copying {
+            side,
+            method,
+            seconds: 20,
+            peer,
+            bytes,
+        })
     };
     files_of(seen, 0).copying = copying(TransferSide::Donor, Some("db-2.db"), 2000);
     files_of(seen, 2).copying = copying(TransferSide::Joiner, None, 20 * percent);
@@ -448,7 +507,12 @@ fn copying(seen: &mut Snapshot, percent: u64) {
 
 /// Asks for SQL once a second, so many times.
 fn probe(failures: u32) -> Probe {
-    Probe { initial_delay: 0, period: 1, failures, handler: Handler::Exec("mariadb -e SELECT 1".to_owned()) }
+    Probe {
+        initial_delay: 0,
+        period: 1,
+        failures,
+        handler: Handler::Exec("mariadb -e SELECT 1".to_owned()),
+    }
 }
 
 fn desynced(seen: &mut Snapshot) {

@@ -5,12 +5,20 @@ use crate::model::operator::Maintenance;
 use super::*;
 
 pub fn cases() -> Vec<Case> {
-    [operator(), primaries(), leftovers(), backups()].into_iter().flatten().collect()
+    [operator(), primaries(), leftovers(), backups()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn operator() -> Vec<Case> {
     vec![
-        Case { rule: &rule::SUSPENDED, base: replication, hit: |seen| view_of(seen).spec.suspended = true, miss: nothing },
+        Case {
+            rule: &rule::SUSPENDED,
+            base: replication,
+            hit: |seen| view_of(seen).spec.suspended = true,
+            miss: nothing,
+        },
         Case {
             rule: &rule::STOPPED,
             base: replication,
@@ -18,22 +26,68 @@ fn operator() -> Vec<Case> {
                 let message = "Error reconciling Spec: admission webhook \"v\" denied the request: replicas must be > 1";
                 believe(seen, "Ready", false, "Failed", message, 1);
             },
-            miss: |seen| believe(seen, "Ready", false, "Failed", "Error reconciling SQL: Grant not found", 1),
+            miss: |seen| {
+                believe(
+                    seen,
+                    "Ready",
+                    false,
+                    "Failed",
+                    "Error reconciling SQL: Grant not found",
+                    1,
+                )
+            },
         },
         Case {
             rule: &rule::STEP_FAILS,
             base: replication,
-            hit: |seen| believe(seen, "Ready", false, "Failed", "Error reconciling Replication: timeout", 300),
-            miss: |seen| believe(seen, "Ready", false, "Failed", "Error reconciling SQL: Grant not found", 1),
+            hit: |seen| {
+                believe(
+                    seen,
+                    "Ready",
+                    false,
+                    "Failed",
+                    "Error reconciling Replication: timeout",
+                    300,
+                )
+            },
+            miss: |seen| {
+                believe(
+                    seen,
+                    "Ready",
+                    false,
+                    "Failed",
+                    "Error reconciling SQL: Grant not found",
+                    1,
+                )
+            },
         },
-        Case { rule: &rule::BLOCKED, base: replication, hit: scale_out_fails, miss: |seen| scale_out(seen, 30) },
+        Case {
+            rule: &rule::BLOCKED,
+            base: replication,
+            hit: scale_out_fails,
+            miss: |seen| scale_out(seen, 30),
+        },
         Case {
             rule: &rule::ARCHIVE_FAILS,
             base: replication,
             hit: not_archived,
-            miss: |seen| believe(seen, "BinlogsArchived", true, "ArchiveBinlogs", "Archived binlogs", 30),
+            miss: |seen| {
+                believe(
+                    seen,
+                    "BinlogsArchived",
+                    true,
+                    "ArchiveBinlogs",
+                    "Archived binlogs",
+                    30,
+                )
+            },
         },
-        Case { rule: &rule::BLOCKED, base: replication, hit: scale_out_fails, miss: not_archived },
+        Case {
+            rule: &rule::BLOCKED,
+            base: replication,
+            hit: scale_out_fails,
+            miss: not_archived,
+        },
         Case {
             rule: &rule::MAINTENANCE_SHUTS_OUT,
             base: replication,
@@ -82,7 +136,10 @@ fn operator() -> Vec<Case> {
             base: galera,
             hit: galera_waits,
             // Kept after the recovery has ended.
-            miss: |seen| view_of(seen).status.recovery = Some(crate::model::operator::GaleraRecovery::default()),
+            miss: |seen| {
+                view_of(seen).status.recovery =
+                    Some(crate::model::operator::GaleraRecovery::default())
+            },
         },
         Case {
             rule: &rule::READY_LIES,
@@ -90,7 +147,14 @@ fn operator() -> Vec<Case> {
             hit: leave,
             miss: |seen| {
                 leave(seen);
-                believe(seen, "Ready", false, "GaleraNotReady", "Galera not ready", 30);
+                believe(
+                    seen,
+                    "Ready",
+                    false,
+                    "GaleraNotReady",
+                    "Galera not ready",
+                    30,
+                );
             },
         },
         Case {
@@ -105,9 +169,24 @@ fn operator() -> Vec<Case> {
             hit: |seen| hold_rollout(seen, "ReplicasFirstPrimaryLast", 1200),
             miss: |seen| hold_rollout(seen, "ReplicasFirstPrimaryLast", 60),
         },
-        Case { rule: &rule::REPLICAS_DIFFER, base: replication, hit: |seen| view_of(seen).spec.replicas = 2, miss: nothing },
-        Case { rule: &rule::DELETED, base: replication, hit: |seen| view_of(seen).deletion = Some(at(-5)), miss: nothing },
-        Case { rule: &rule::NOT_OWNED, base: replication, hit: |seen| operator_of(seen).owns = false, miss: nothing },
+        Case {
+            rule: &rule::REPLICAS_DIFFER,
+            base: replication,
+            hit: |seen| view_of(seen).spec.replicas = 2,
+            miss: nothing,
+        },
+        Case {
+            rule: &rule::DELETED,
+            base: replication,
+            hit: |seen| view_of(seen).deletion = Some(at(-5)),
+            miss: nothing,
+        },
+        Case {
+            rule: &rule::NOT_OWNED,
+            base: replication,
+            hit: |seen| operator_of(seen).owns = false,
+            miss: nothing,
+        },
         Case {
             rule: &rule::STARTS_WRITABLE,
             base: replication,
@@ -162,7 +241,14 @@ fn primaries() -> Vec<Case> {
             hit: |seen| view_of(seen).status.current_primary = Some("db-1".into()),
             miss: |seen| {
                 view_of(seen).status.current_primary = Some("db-1".into());
-                believe(seen, "PrimarySwitched", false, "SwitchPrimary", "Switching primary to 'db-0'", 5);
+                believe(
+                    seen,
+                    "PrimarySwitched",
+                    false,
+                    "SwitchPrimary",
+                    "Switching primary to 'db-0'",
+                    5,
+                );
             },
         },
         Case {
@@ -175,7 +261,16 @@ fn primaries() -> Vec<Case> {
             rule: &rule::SWITCHING,
             base: replication,
             hit: |seen| switch_primary(seen, 5),
-            miss: |seen| believe(seen, "PrimarySwitched", true, "SwitchPrimary", "Switchover complete", 5),
+            miss: |seen| {
+                believe(
+                    seen,
+                    "PrimarySwitched",
+                    true,
+                    "SwitchPrimary",
+                    "Switchover complete",
+                    5,
+                )
+            },
         },
         Case {
             rule: &rule::SWITCHOVER_HANGS,
@@ -238,7 +333,12 @@ fn leftovers() -> Vec<Case> {
 
 fn backups() -> Vec<Case> {
     vec![
-        Case { rule: &backup::NONE, base: galera, hit: |seen| operator_of(seen).backups = Fact::Known(vec![]), miss: nothing },
+        Case {
+            rule: &backup::NONE,
+            base: galera,
+            hit: |seen| operator_of(seen).backups = Fact::Known(vec![]),
+            miss: nothing,
+        },
         Case {
             rule: &backup::FAILED,
             base: galera,
@@ -254,7 +354,8 @@ fn backups() -> Vec<Case> {
             hit: fail_backup,
             miss: |seen| {
                 fail_backup(seen);
-                backup_of(seen).complete = Some(condition("Complete", false, "JobFailed", "Failed", 3600));
+                backup_of(seen).complete =
+                    Some(condition("Complete", false, "JobFailed", "Failed", 3600));
             },
         },
         Case {
@@ -263,7 +364,11 @@ fn backups() -> Vec<Case> {
             hit: |seen| {
                 let done = at(-50 * 3600);
                 let end = RunEnd::Succeeded { at: Some(done) };
-                backup_of(seen).runs = Fact::Known(vec![BackupRun { job: "nightly-1".into(), started: Some(done), end }]);
+                backup_of(seen).runs = Fact::Known(vec![BackupRun {
+                    job: "nightly-1".into(),
+                    started: Some(done),
+                    end,
+                }]);
             },
             // The same cluster with an invalid schedule.
             miss: |seen| {
@@ -274,21 +379,54 @@ fn backups() -> Vec<Case> {
         Case {
             rule: &backup::WAITS,
             base: galera,
-            hit: |seen| backup_of(seen).complete = Some(condition("Complete", false, "Failed", "MariaDB not ready", 60)),
+            hit: |seen| {
+                backup_of(seen).complete = Some(condition(
+                    "Complete",
+                    false,
+                    "Failed",
+                    "MariaDB not ready",
+                    60,
+                ))
+            },
             miss: nothing,
         },
     ]
 }
 
 fn scale_out_fails(seen: &mut Snapshot) {
-    believe(seen, "ScaledOut", false, "ScaleOutError", "Scale out error: storage PVCs already exist", 30);
-    believe(seen, "Ready", false, "ScaleOutError", "Scale out error: storage PVCs already exist", 30);
+    believe(
+        seen,
+        "ScaledOut",
+        false,
+        "ScaleOutError",
+        "Scale out error: storage PVCs already exist",
+        30,
+    );
+    believe(
+        seen,
+        "Ready",
+        false,
+        "ScaleOutError",
+        "Scale out error: storage PVCs already exist",
+        30,
+    );
 }
 
 fn not_archived(seen: &mut Snapshot) {
-    believe(seen, "BinlogsArchived", false, "ArchiveBinlogsError", "Error archiving binlogs: access denied", 30);
+    believe(
+        seen,
+        "BinlogsArchived",
+        false,
+        "ArchiveBinlogsError",
+        "Error archiving binlogs: access denied",
+        30,
+    );
 }
 
 fn maintain(seen: &mut Snapshot, cordon: bool, read_only: bool) {
-    view_of(seen).spec.maintenance = Some(Maintenance { cordon, drains: true, read_only });
+    view_of(seen).spec.maintenance = Some(Maintenance {
+        cordon,
+        drains: true,
+        read_only,
+    });
 }

@@ -4,10 +4,13 @@ pub(super) use cases::cases;
 
 use crate::model::kubernetes::{Claim, RoleLabel, Service, UpdateStrategy};
 use crate::model::manager::Manager;
-use crate::model::operator::{BackupKind, BackupRun, ClusterMode, Condition, OperatorBackup, RunEnd};
+use crate::model::operator::{
+    BackupKind, BackupRun, ClusterMode, Condition, OperatorBackup, RunEnd,
+};
 use crate::model::operator_version::OperatorDeployment;
 use crate::model::testing::{
-    files_of, galera_of, healthy_galera, healthy_replication, operator_of, operator_view, server_of, view_of,
+    files_of, galera_of, healthy_galera, healthy_replication, operator_of, operator_view,
+    server_of, view_of,
 };
 use crate::model::wsrep::ClusterStatus;
 
@@ -22,8 +25,22 @@ fn managed(mut seen: Snapshot, mode: ClusterMode) -> Snapshot {
     operator.owns = true;
     operator.backups = Fact::Known(vec![nightly()]);
     if mode == ClusterMode::Galera {
-        believe(&mut seen, "GaleraReady", true, "GaleraReady", "Galera ready", 3600);
-        believe(&mut seen, "GaleraConfigured", true, "GaleraConfigured", "Galera configured", 3600);
+        believe(
+            &mut seen,
+            "GaleraReady",
+            true,
+            "GaleraReady",
+            "Galera ready",
+            3600,
+        );
+        believe(
+            &mut seen,
+            "GaleraConfigured",
+            true,
+            "GaleraConfigured",
+            "Galera configured",
+            3600,
+        );
     }
     seen
 }
@@ -44,7 +61,13 @@ fn believe(seen: &mut Snapshot, name: &str, holds: bool, reason: &str, message: 
 }
 
 fn condition(name: &str, holds: bool, reason: &str, message: &str, age: i64) -> Condition {
-    Condition { name: name.into(), holds: Some(holds), reason: reason.into(), message: message.into(), since: Some(at(-age)) }
+    Condition {
+        name: name.into(),
+        holds: Some(holds),
+        reason: reason.into(),
+        message: message.into(),
+        since: Some(at(-age)),
+    }
 }
 
 /// Succeeded nine hours before the check.
@@ -58,7 +81,13 @@ fn nightly() -> OperatorBackup {
         created: Some(at(-30 * 86_400)),
         schedule: Some("0 3 * * *".into()),
         suspended: false,
-        complete: Some(condition("Complete", true, "JobComplete", "Success", 9 * 3600)),
+        complete: Some(condition(
+            "Complete",
+            true,
+            "JobComplete",
+            "Success",
+            9 * 3600,
+        )),
         last_scheduled: Some(done),
         runs: Fact::Known(vec![BackupRun {
             job: "nightly-1".into(),
@@ -76,8 +105,15 @@ fn backup_of(seen: &mut Snapshot) -> &mut OperatorBackup {
 }
 
 fn fail_backup(seen: &mut Snapshot) {
-    let end = RunEnd::Failed { at: Some(at(-3600)), why: "BackoffLimitExceeded".into() };
-    let run = BackupRun { job: "nightly-2".into(), started: Some(at(-3700)), end };
+    let end = RunEnd::Failed {
+        at: Some(at(-3600)),
+        why: "BackoffLimitExceeded".into(),
+    };
+    let run = BackupRun {
+        job: "nightly-2".into(),
+        started: Some(at(-3700)),
+        end,
+    };
     let backup = backup_of(seen);
     if let Fact::Known(runs) = &mut backup.runs {
         runs.push(run);
@@ -86,8 +122,13 @@ fn fail_backup(seen: &mut Snapshot) {
 }
 
 fn add_claim(seen: &mut Snapshot, name: &str) {
-    let Fact::Known(claims) = &mut seen.objects.claims else { panic!("no PVCs") };
-    let claim = Claim { name: name.into(), ..claims[0].clone() };
+    let Fact::Known(claims) = &mut seen.objects.claims else {
+        panic!("no PVCs")
+    };
+    let claim = Claim {
+        name: name.into(),
+        ..claims[0].clone()
+    };
     claims.push(claim);
 }
 
@@ -96,14 +137,33 @@ fn age_images(seen: &mut Snapshot, version: &str) {
 }
 
 fn deployed(seen: &mut Snapshot, version: &str) {
-    let (namespace, name, image) = ("ops".to_owned(), "mariadb-operator".to_owned(), format!("mariadb-operator:{version}"));
-    operator_of(seen).deployments = Fact::Known(vec![OperatorDeployment { namespace, name, image }]);
+    let (namespace, name, image) = (
+        "ops".to_owned(),
+        "mariadb-operator".to_owned(),
+        format!("mariadb-operator:{version}"),
+    );
+    operator_of(seen).deployments = Fact::Known(vec![OperatorDeployment {
+        namespace,
+        name,
+        image,
+    }]);
 }
 
 fn primary_service(seen: &mut Snapshot, pod: &str) {
-    let selector = [("statefulset.kubernetes.io/pod-name".to_owned(), pod.to_owned())].into();
-    let Fact::Known(services) = &mut seen.objects.services else { panic!("no services") };
-    services.push(Service { name: "db-primary".into(), headless: false, selector, ..Service::default() });
+    let selector = [(
+        "statefulset.kubernetes.io/pod-name".to_owned(),
+        pod.to_owned(),
+    )]
+    .into();
+    let Fact::Known(services) = &mut seen.objects.services else {
+        panic!("no services")
+    };
+    services.push(Service {
+        name: "db-primary".into(),
+        headless: false,
+        selector,
+        ..Service::default()
+    });
 }
 
 fn hold_rollout(seen: &mut Snapshot, strategy: &str, age: i64) {
@@ -123,7 +183,14 @@ fn force(seen: &mut Snapshot) {
 }
 
 fn galera_waits(seen: &mut Snapshot) {
-    believe(seen, "GaleraReady", false, "GaleraNotReady", "Galera not ready", 30);
+    believe(
+        seen,
+        "GaleraReady",
+        false,
+        "GaleraNotReady",
+        "Galera not ready",
+        30,
+    );
 }
 
 /// db-2 has left; the operator has not noticed.
@@ -142,7 +209,14 @@ fn certificate_ends(seen: &mut Snapshot, seconds: i64) {
 
 /// To db-1, for so many seconds.
 fn switch_primary(seen: &mut Snapshot, age: i64) {
-    believe(seen, "PrimarySwitched", false, "SwitchPrimary", "Switching primary to 'db-1'", age);
+    believe(
+        seen,
+        "PrimarySwitched",
+        false,
+        "SwitchPrimary",
+        "Switching primary to 'db-1'",
+        age,
+    );
 }
 
 fn scale_out(seen: &mut Snapshot, age: i64) {
@@ -180,7 +254,8 @@ fn what_the_operator_does_after_each_start_is_no_error() {
 #[test]
 fn the_bootstrap_file_is_the_operators_own_while_it_recovers() {
     let mut seen = galera();
-    files_of(&mut seen, 0).bootstrap_switches = vec!["file /etc/mysql/mariadb.conf.d/1-bootstrap.cnf".into()];
+    files_of(&mut seen, 0).bootstrap_switches =
+        vec!["file /etc/mysql/mariadb.conf.d/1-bootstrap.cnf".into()];
     assert!(codes(&seen).contains("MDB243"));
     galera_waits(&mut seen);
     assert!(!codes(&seen).contains("MDB243"));
@@ -189,7 +264,9 @@ fn the_bootstrap_file_is_the_operators_own_while_it_recovers() {
 #[test]
 fn an_unreadable_object_is_optional_information() {
     let mut seen = replication();
-    operator_of(&mut seen).view = Fact::Unknown(Why::Forbidden("get mariadbs.k8s.mariadb.com in namespace shop".into()));
+    operator_of(&mut seen).view = Fact::Unknown(Why::Forbidden(
+        "get mariadbs.k8s.mariadb.com in namespace shop".into(),
+    ));
     assert_eq!(alarms(&seen), Vec::<&str>::new());
     assert!(codes(&seen).contains("MDB921"));
 }
@@ -206,14 +283,22 @@ fn a_stateful_set_configured_for_galera_is_galera_if_no_server_responds() {
 #[test]
 fn labels_of_a_galera_cluster_are_compared_with_the_operators_primary() {
     let rule = &crate::decide::rules::managers::ROLE_LABEL;
-    let told = |seen: &Snapshot| verdict(seen).findings.into_iter().find(|finding| finding.rule == rule);
+    let told = |seen: &Snapshot| {
+        verdict(seen)
+            .findings
+            .into_iter()
+            .find(|finding| finding.rule == rule)
+    };
     let mut seen = galera();
     label(&mut seen, 0, "primary");
     label(&mut seen, 1, "replica");
     assert_eq!(told(&seen), None);
     label(&mut seen, 1, "primary");
     let finding = told(&seen).unwrap();
-    assert_eq!(finding.summary, "db-1 is labelled primary, but for the operator db-0 is the primary");
+    assert_eq!(
+        finding.summary,
+        "db-1 is labelled primary, but for the operator db-0 is the primary"
+    );
     assert_eq!(finding.pods, ["db-1"]);
 }
 
@@ -222,7 +307,11 @@ fn a_certificate_in_a_container_is_reported_by_its_own_validity() {
     let told = |starts: i64, ends: i64| {
         let mut seen = healthy_galera();
         let path = "/etc/mysql/tls/server.pem".to_owned();
-        files_of(&mut seen, 1).certificate = Some(crate::model::disk::Certificate { path, starts: at(starts), ends: at(ends) });
+        files_of(&mut seen, 1).certificate = Some(crate::model::disk::Certificate {
+            path,
+            starts: at(starts),
+            ends: at(ends),
+        });
         alarms(&seen)
     };
     const DAY: i64 = 86_400;

@@ -11,7 +11,11 @@ pub struct Row {
 impl Row {
     /// Whether `trial` (`recover::all_killed::11.8`) shows what this row says.
     pub fn is_of(&self, trial: &str) -> bool {
-        self.trials.iter().any(|name| trial.strip_prefix(name).is_some_and(|rest| rest.starts_with("::")))
+        self.trials.iter().any(|name| {
+            trial
+                .strip_prefix(name)
+                .is_some_and(|rest| rest.starts_with("::"))
+        })
     }
 }
 
@@ -37,7 +41,12 @@ pub const ROWS: &[Row] = &[
         heading: OUTAGE,
         what: "The same, while positions are only read",
         does: "`galera grastate` names the member to bootstrap from, its seqno, and what every other choice would lose",
-        trials: &["grastate::crash", "grastate::crash_loop", "grastate::clean_stop", "grastate::simultaneous_stop"],
+        trials: &[
+            "grastate::crash",
+            "grastate::crash_loop",
+            "grastate::clean_stop",
+            "grastate::simultaneous_stop",
+        ],
     },
     Row {
         heading: OUTAGE,
@@ -55,7 +64,11 @@ pub const ROWS: &[Row] = &[
         heading: OUTAGE,
         what: "A server dies during an SST, and the others with it",
         does: "`galera recover` finds the half-copied data directory and never bootstraps from it",
-        trials: &["recover::half_copy", "recover::donor_killed", "grastate::half_copy"],
+        trials: &[
+            "recover::half_copy",
+            "recover::donor_killed",
+            "grastate::half_copy",
+        ],
     },
     Row {
         heading: OUTAGE,
@@ -67,19 +80,30 @@ pub const ROWS: &[Row] = &[
         heading: OUTAGE,
         what: "One member is lost with its node and its volume",
         does: "`galera recover` refuses until the user accepts that what only this volume held is lost; then the member gets a new volume",
-        trials: &["recover::with_its_node", "grastate::lost_node", "grastate::volume_gone"],
+        trials: &[
+            "recover::with_its_node",
+            "grastate::lost_node",
+            "grastate::volume_gone",
+        ],
     },
     Row {
         heading: OUTAGE,
         what: "The bootstrap node is killed or evicted during the recovery",
         does: "`galera recover` reads and elects again, or continues with the members that have joined",
-        trials: &["recover::bootstrap_node_killed", "recover::bootstrap_node_evicted"],
+        trials: &[
+            "recover::bootstrap_node_killed",
+            "recover::bootstrap_node_evicted",
+        ],
     },
     Row {
         heading: OUTAGE,
         what: "Another client scales the set during the recovery",
         does: "`galera recover` stops and overwrites nothing; `operation resume` completes it",
-        trials: &["recover::scaled_from_outside", "recover::scaled_to_zero", "recover::scaled_and_back"],
+        trials: &[
+            "recover::scaled_from_outside",
+            "recover::scaled_to_zero",
+            "recover::scaled_and_back",
+        ],
     },
     Row {
         heading: OUTAGE,
@@ -109,7 +133,11 @@ pub const ROWS: &[Row] = &[
         heading: MEMBERS,
         what: "A server crash-loops, a node is dead, or the PVC of a running pod is being deleted",
         does: "`status` names the cause within its time limit",
-        trials: &["status::member_killed", "status::dead_node", "status::claim_deleted"],
+        trials: &[
+            "status::member_killed",
+            "status::dead_node",
+            "status::claim_deleted",
+        ],
     },
     Row {
         heading: MEMBERS,
@@ -127,13 +155,20 @@ pub const ROWS: &[Row] = &[
         heading: MEMBERS,
         what: "`pc.bootstrap` was run on the wrong side of a network partition",
         does: "`galera recover` refuses to continue with it, and recovers the side that holds more",
-        trials: &["recover::wrong_one_bootstrapped", "recover::wrong_one_killed"],
+        trials: &[
+            "recover::wrong_one_bootstrapped",
+            "recover::wrong_one_killed",
+        ],
     },
     Row {
         heading: MEMBERS,
         what: "A short network partition, a frozen server, or members that outvote the dead ones",
         does: "`galera recover` forces nothing: the cluster heals by itself",
-        trials: &["recover::two_halves", "recover::frozen", "recover::heavy_member"],
+        trials: &[
+            "recover::two_halves",
+            "recover::frozen",
+            "recover::heavy_member",
+        ],
     },
     Row {
         heading: MEMBERS,
@@ -158,7 +193,13 @@ pub const ROWS: &[Row] = &[
         heading: MEMBERS,
         what: "The primary hangs, crash-loops, is deleted or partitioned from its replicas, or its node is off",
         does: "`failover` promotes the replica that has received most (time: until it is writable). The transactions that it saves to a file are exactly those that are missing",
-        trials: &["failover::hung", "failover::killed", "failover::deleted", "failover::partitioned", "failover::node_off"],
+        trials: &[
+            "failover::hung",
+            "failover::killed",
+            "failover::deleted",
+            "failover::partitioned",
+            "failover::node_off",
+        ],
     },
     Row {
         heading: MEMBERS,
@@ -269,7 +310,11 @@ pub const ROWS: &[Row] = &[
         heading: PLANNED,
         what: "A volume of an earlier member holds transactions that the cluster lacks",
         does: "`scale` and `pvc prune` refuse to use or delete it, and list them",
-        trials: &["scale::stale_volumes", "scale::half_left_over", "scale::former_primary"],
+        trials: &[
+            "scale::stale_volumes",
+            "scale::half_left_over",
+            "scale::former_primary",
+        ],
     },
     Row {
         heading: PLANNED,

@@ -2,12 +2,19 @@
 
 use serde_json::{Value, json};
 
-use super::{DATABASE, Layout, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, every, resources, spread};
+use super::{
+    DATABASE, Layout, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, every, resources, spread,
+};
 
 const VOLUME: &str = "/bitnami/mariadb";
 
-pub(super) const LAYOUT: Layout =
-    Layout { container: "mariadb-galera", claim: "data", datadir: "/bitnami/mariadb/data", port: 3306, first: 0 };
+pub(super) const LAYOUT: Layout = Layout {
+    container: "mariadb-galera",
+    claim: "data",
+    datadir: "/bitnami/mariadb/data",
+    port: 3306,
+    first: 0,
+};
 
 const HOME: &str = "/opt/bitnami/mariadb";
 
@@ -15,7 +22,8 @@ const HOME: &str = "/opt/bitnami/mariadb";
 const COMMAND: &str = "exec /opt/bitnami/scripts/mariadb-galera/entrypoint.sh /opt/bitnami/scripts/mariadb-galera/run.sh";
 
 pub(super) fn objects(shape: &Shape) -> Vec<Value> {
-    let selector = json!({"app.kubernetes.io/instance": NAME, "app.kubernetes.io/name": "mariadb-galera"});
+    let selector =
+        json!({"app.kubernetes.io/instance": NAME, "app.kubernetes.io/name": "mariadb-galera"});
     let mut labels = selector.clone();
     labels["app.kubernetes.io/managed-by"] = json!("Helm");
     labels["app.kubernetes.io/version"] = json!(shape.version.to_string());
@@ -29,8 +37,16 @@ pub(super) fn objects(shape: &Shape) -> Vec<Value> {
     let headless = format!("{NAME}-headless");
     let configuration = format!("{NAME}-configuration");
     vec![
-        with(named("ServiceAccount", "v1", NAME), "automountServiceAccountToken", json!(false)),
-        with(named("ConfigMap", "v1", &configuration), "data", json!({"my.cnf": my_cnf()})),
+        with(
+            named("ServiceAccount", "v1", NAME),
+            "automountServiceAccountToken",
+            json!(false),
+        ),
+        with(
+            named("ConfigMap", "v1", &configuration),
+            "data",
+            json!({"my.cnf": my_cnf()}),
+        ),
         with(
             named("Service", "v1", &headless),
             "spec",
@@ -39,7 +55,11 @@ pub(super) fn objects(shape: &Shape) -> Vec<Value> {
                 "ports": [port("galera", 4567), port("ist", 4568), port("sst", 4444)],
             }),
         ),
-        with(named("Service", "v1", NAME), "spec", json!({"selector": selector, "ports": [port("mysql", 3306)]})),
+        with(
+            named("Service", "v1", NAME),
+            "spec",
+            json!({"selector": selector, "ports": [port("mysql", 3306)]}),
+        ),
         with(
             named("PodDisruptionBudget", "policy/v1", NAME),
             "spec",

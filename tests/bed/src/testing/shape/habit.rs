@@ -64,15 +64,28 @@ impl Habit {
 
     /// One server shows most of them.
     pub(super) fn kind(self) -> Kind {
-        if self == Self::Ordinals { Kind::Galera } else { Kind::Single }
+        if self == Self::Ordinals {
+            Kind::Galera
+        } else {
+            Kind::Single
+        }
     }
 
     pub(super) fn layout(self) -> Layout {
         let usual = Layout::default();
         match self {
-            Self::Container => Layout { container: "database", ..usual },
-            Self::Port => Layout { port: 3307, ..usual },
-            Self::DatadirArgument | Self::DatadirConfig => Layout { datadir: ELSEWHERE, ..usual },
+            Self::Container => Layout {
+                container: "database",
+                ..usual
+            },
+            Self::Port => Layout {
+                port: 3307,
+                ..usual
+            },
+            Self::DatadirArgument | Self::DatadirConfig => Layout {
+                datadir: ELSEWHERE,
+                ..usual
+            },
             Self::Ordinals => Layout { first: 3, ..usual },
             _ => usual,
         }
@@ -97,9 +110,15 @@ impl Habit {
             Self::TlsRequired => "require_secure_transport=ON\n".to_owned(),
             _ => String::new(),
         };
-        files["db.cnf"] = json!(format!("{}{line}", files["db.cnf"].as_str().unwrap_or_default()));
+        files["db.cnf"] = json!(format!(
+            "{}{line}",
+            files["db.cnf"].as_str().unwrap_or_default()
+        ));
         let script = files["start.sh"].as_str().unwrap_or_default();
-        let (server, file) = ("exec docker-entrypoint.sh mariadbd", format!("MARIADB_ROOT_PASSWORD_FILE={FILES}/root"));
+        let (server, file) = (
+            "exec docker-entrypoint.sh mariadbd",
+            format!("MARIADB_ROOT_PASSWORD_FILE={FILES}/root"),
+        );
         files["start.sh"] = json!(match self {
             Self::DatadirArgument => script.replace(server, &format!("{server} --datadir={ELSEWHERE}")),
             Self::NoPassword => script.replace(server, &format!("{file} {server}")),
@@ -131,12 +150,16 @@ impl Habit {
                     json!({"name": "passwords", "secret": {"secretName": PASSWORDS, "defaultMode": 0o444}}),
                 );
             }
-            Self::EmptyDir => push(&mut pod["volumes"], json!({"name": self.layout().claim, "emptyDir": {}})),
+            Self::EmptyDir => push(
+                &mut pod["volumes"],
+                json!({"name": self.layout().claim, "emptyDir": {}}),
+            ),
             Self::Sidecar => pod["containers"] = json!([sleeper("beside"), server.clone()]),
             _ => {}
         }
         if self == Self::PasswordFile {
-            let named = json!({"name": "MARIADB_ROOT_PASSWORD_FILE", "value": format!("{FILES}/root")});
+            let named =
+                json!({"name": "MARIADB_ROOT_PASSWORD_FILE", "value": format!("{FILES}/root")});
             push(&mut pod["containers"][0]["env"], named);
         }
     }
@@ -148,9 +171,13 @@ fn without_password(server: &mut Value) {
         env.retain(|variable| variable["name"] != "MARIADB_ROOT_PASSWORD");
     }
     for probe in ["startupProbe", "readinessProbe", "livenessProbe"] {
-        server[probe]["exec"]["command"] = json!(["healthcheck.sh", "--connect", "--innodb_initialized"]);
+        server[probe]["exec"]["command"] =
+            json!(["healthcheck.sh", "--connect", "--innodb_initialized"]);
     }
-    push(&mut server["volumeMounts"], json!({"name": "passwords", "mountPath": FILES}));
+    push(
+        &mut server["volumeMounts"],
+        json!({"name": "passwords", "mountPath": FILES}),
+    );
 }
 
 /// A container that only waits for its end.

@@ -99,13 +99,41 @@ impl Mix {
     #[must_use]
     pub fn nth(number: u64) -> (Self, Kind, u32) {
         let mix = Self {
-            config: one_of(number, 1, &[Config::Folder, Config::File, Config::Projected, Config::Written]),
+            config: one_of(
+                number,
+                1,
+                &[
+                    Config::Folder,
+                    Config::File,
+                    Config::Projected,
+                    Config::Written,
+                ],
+            ),
             data: one_of(
                 number,
                 2,
-                &[Data::Claim, Data::SubPath, Data::Shared, Data::Below, Data::InPod, Data::OnNode, Data::Claim, Data::SubPath],
+                &[
+                    Data::Claim,
+                    Data::SubPath,
+                    Data::Shared,
+                    Data::Below,
+                    Data::InPod,
+                    Data::OnNode,
+                    Data::Claim,
+                    Data::SubPath,
+                ],
             ),
-            beside: one_of(number, 3, &[Beside::Nobody, Beside::First, Beside::Last, Beside::Native, Beside::Tools]),
+            beside: one_of(
+                number,
+                3,
+                &[
+                    Beside::Nobody,
+                    Beside::First,
+                    Beside::Last,
+                    Beside::Native,
+                    Beside::Tools,
+                ],
+            ),
             // Those that end most operations with a refusal are rare.
             program: one_of(
                 number,
@@ -148,7 +176,9 @@ impl Mix {
         match command {
             _ if self.loses_data() => true,
             // Servers of other kinds need no particular order: `kubectl scale` is enough.
-            "stop" => !galera || deaf || self.data == Data::OnNode || self.program == Program::OwnDefaults,
+            "stop" => {
+                !galera || deaf || self.data == Data::OnNode || self.program == Program::OwnDefaults
+            }
             // A helper pod reads data through PVCs; and a server that reads only its own option file cannot be bootstrapped.
             "recover" => self.data == Data::OnNode || self.program == Program::OwnDefaults,
             // For other kinds, no other server copies the data to a new one.
@@ -161,8 +191,15 @@ impl Mix {
     }
 
     pub(super) fn layout(self) -> Layout {
-        let datadir = if self.data == Data::Below { ELSEWHERE } else { DATADIR };
-        Layout { datadir, ..Layout::default() }
+        let datadir = if self.data == Data::Below {
+            ELSEWHERE
+        } else {
+            DATADIR
+        };
+        Layout {
+            datadir,
+            ..Layout::default()
+        }
     }
 
     pub(super) fn objects(self, shape: &Shape) -> Vec<Value> {
@@ -185,7 +222,10 @@ impl Mix {
 
     fn change_files(self, files: &mut Value) {
         if self.data == Data::Below {
-            files["db.cnf"] = json!(format!("{}datadir={ELSEWHERE}\n", files["db.cnf"].as_str().unwrap_or_default()));
+            files["db.cnf"] = json!(format!(
+                "{}datadir={ELSEWHERE}\n",
+                files["db.cnf"].as_str().unwrap_or_default()
+            ));
         }
         let mut script = files["start.sh"].as_str().unwrap_or_default().to_owned();
         if self.login == Login::Socket {
@@ -193,16 +233,27 @@ impl Mix {
             script = script.replacen("CREATE DATABASE", &format!("{account}CREATE DATABASE"), 1);
         }
         let server = "exec docker-entrypoint.sh mariadbd";
-        let Some((before, arguments)) = script.rsplit_once(server) else { return };
-        let (arguments, file) = (arguments.trim_end(), format!("export MARIADB_ROOT_PASSWORD_FILE={FILES}/root"));
-        let before = if self.login == Login::Socket { format!("{before}{file}\n") } else { before.to_owned() };
+        let Some((before, arguments)) = script.rsplit_once(server) else {
+            return;
+        };
+        let (arguments, file) = (
+            arguments.trim_end(),
+            format!("export MARIADB_ROOT_PASSWORD_FILE={FILES}/root"),
+        );
+        let before = if self.login == Login::Socket {
+            format!("{before}{file}\n")
+        } else {
+            before.to_owned()
+        };
         files["start.sh"] = json!(match self.program {
             Program::Exec => format!("{before}{server}{arguments}\n"),
             Program::Wrapper => format!(
                 "{before}docker-entrypoint.sh mariadbd{arguments} &\nserver=$!\ntrap 'kill $server' TERM INT\nwait $server || wait $server\n"
             ),
-            Program::Deaf => format!("{before}docker-entrypoint.sh mariadbd{arguments}\nended=$?\nexit $ended\n"),
-            Program::OwnDefaults => format!("{before}{server} --defaults-file=/etc/mysql/mariadb.cnf{arguments}\n"),
+            Program::Deaf =>
+                format!("{before}docker-entrypoint.sh mariadbd{arguments}\nended=$?\nexit $ended\n"),
+            Program::OwnDefaults =>
+                format!("{before}{server} --defaults-file=/etc/mysql/mariadb.cnf{arguments}\n"),
         });
     }
 
@@ -231,7 +282,8 @@ impl Mix {
             }
         }
         if self.login == Login::File {
-            let named = json!({"name": "MARIADB_ROOT_PASSWORD_FILE", "value": format!("{FILES}/root")});
+            let named =
+                json!({"name": "MARIADB_ROOT_PASSWORD_FILE", "value": format!("{FILES}/root")});
             push(&mut pod["containers"][0]["env"], named);
         }
         if self.program == Program::Deaf {
@@ -251,11 +303,17 @@ impl Mix {
             Data::InPod => push(&mut pod["volumes"], json!({"name": volume, "emptyDir": {}})),
             Data::Shared => {
                 mount["subPathExpr"] = json!("$(POD_NAME)");
-                push(&mut pod["volumes"], json!({"name": volume, "persistentVolumeClaim": {"claimName": SHARED}}));
+                push(
+                    &mut pod["volumes"],
+                    json!({"name": volume, "persistentVolumeClaim": {"claimName": SHARED}}),
+                );
             }
             Data::OnNode => {
                 mount["subPathExpr"] = json!("$(POD_NAMESPACE)/$(POD_NAME)");
-                push(&mut pod["volumes"], json!({"name": volume, "hostPath": {"path": ON_NODE, "type": "DirectoryOrCreate"}}));
+                push(
+                    &mut pod["volumes"],
+                    json!({"name": volume, "hostPath": {"path": ON_NODE, "type": "DirectoryOrCreate"}}),
+                );
                 pod["nodeSelector"] = json!({"kubernetes.io/hostname": "n1"});
             }
         }
@@ -277,12 +335,17 @@ impl Mix {
         if let Some(mounts) = pod["containers"][0]["volumeMounts"].as_array_mut() {
             mounts.retain(|mount| mount["subPath"] != "db.cnf");
         }
-        push(&mut pod["containers"][0]["volumeMounts"], json!({"name": "settings", "mountPath": "/etc/mysql/conf.d"}));
+        push(
+            &mut pod["containers"][0]["volumeMounts"],
+            json!({"name": "settings", "mountPath": "/etc/mysql/conf.d"}),
+        );
         let map = json!({"name": pod["volumes"][0]["configMap"]["name"], "items": [{"key": "db.cnf", "path": "db.cnf"}]});
         push(
             &mut pod["volumes"],
             match self.config {
-                Config::Projected => json!({"name": "settings", "projected": {"sources": [{"configMap": map}]}}),
+                Config::Projected => {
+                    json!({"name": "settings", "projected": {"sources": [{"configMap": map}]}})
+                }
                 Config::Written => json!({"name": "settings", "emptyDir": {}}),
                 Config::Folder | Config::File => json!({"name": "settings", "configMap": map}),
             },
@@ -317,7 +380,10 @@ impl Mix {
                 tools["volumeMounts"] = json!([socket]);
                 pod["containers"] = json!([tools, server]);
                 push(&mut pod["containers"][1]["volumeMounts"], socket);
-                push(&mut pod["volumes"], json!({"name": "socket", "emptyDir": {}}));
+                push(
+                    &mut pod["volumes"],
+                    json!({"name": "socket", "emptyDir": {}}),
+                );
             }
         }
     }
@@ -330,9 +396,17 @@ fn hide_password(server: &mut Value) {
     }
     for probe in ["startupProbe", "readinessProbe", "livenessProbe"] {
         let script = &mut server[probe]["exec"]["command"][2];
-        *script = json!(script.as_str().unwrap_or_default().replace("$MARIADB_ROOT_PASSWORD", &format!("$(cat {FILES}/root)")));
+        *script = json!(
+            script
+                .as_str()
+                .unwrap_or_default()
+                .replace("$MARIADB_ROOT_PASSWORD", &format!("$(cat {FILES}/root)"))
+        );
     }
-    push(&mut server["volumeMounts"], json!({"name": "passwords", "mountPath": FILES}));
+    push(
+        &mut server["volumeMounts"],
+        json!({"name": "passwords", "mountPath": FILES}),
+    );
 }
 
 /// The claim that all pods share.
@@ -348,8 +422,18 @@ fn add_init(pod: &mut Value, container: &Value) {
 /// `SubPath, Folder, Tools, Exec, Socket, Type`
 impl fmt::Display for Mix {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { config, data, beside, program, login, strategy } = self;
-        write!(out, "{data:?}, {config:?}, {beside:?}, {program:?}, {login:?}, {strategy:?}")
+        let Self {
+            config,
+            data,
+            beside,
+            program,
+            login,
+            strategy,
+        } = self;
+        write!(
+            out,
+            "{data:?}, {config:?}, {beside:?}, {program:?}, {login:?}, {strategy:?}"
+        )
     }
 }
 
@@ -374,7 +458,9 @@ mod tests {
     #[test]
     fn the_first_few_have_each_habit_at_least_once() {
         let mixes: Vec<_> = (0..16).map(Mix::nth).collect();
-        let count = |of: fn(&(Mix, Kind, u32)) -> String| mixes.iter().map(of).collect::<BTreeSet<_>>().len();
+        let count = |of: fn(&(Mix, Kind, u32)) -> String| {
+            mixes.iter().map(of).collect::<BTreeSet<_>>().len()
+        };
         let counts = [
             count(|(mix, ..)| format!("{:?}", mix.config)),
             count(|(mix, ..)| format!("{:?}", mix.data)),
@@ -391,24 +477,53 @@ mod tests {
     fn start_scripts_are_bash_and_mounts_have_volumes() {
         for number in 0..200 {
             let (mix, kind, members) = Mix::nth(number);
-            let shape = Shape { members, ..Shape::of(Source::Mix(mix), kind, Version::V11_8) };
-            let secrets = super::super::Secrets { root: "r".into(), writer: "w".into(), replication: "c".into() };
+            let shape = Shape {
+                members,
+                ..Shape::of(Source::Mix(mix), kind, Version::V11_8)
+            };
+            let secrets = super::super::Secrets {
+                root: "r".into(),
+                writer: "w".into(),
+                replication: "c".into(),
+            };
             let objects = shape.objects(&secrets);
-            let find = |kind: &str| objects.iter().find(|object| object["kind"] == kind).unwrap();
+            let find = |kind: &str| {
+                objects
+                    .iter()
+                    .find(|object| object["kind"] == kind)
+                    .unwrap()
+            };
             let script = find("ConfigMap")["data"]["start.sh"].as_str().unwrap();
-            let ended = std::process::Command::new("bash").args(["-n", "-c", script]).output().unwrap();
-            assert!(ended.status.success(), "{mix}: {}\n{script}", String::from_utf8_lossy(&ended.stderr));
+            let ended = std::process::Command::new("bash")
+                .args(["-n", "-c", script])
+                .output()
+                .unwrap();
+            assert!(
+                ended.status.success(),
+                "{mix}: {}\n{script}",
+                String::from_utf8_lossy(&ended.stderr)
+            );
             let spec = &find("StatefulSet")["spec"];
             let pod = &spec["template"]["spec"];
             let names = |list: &Value| -> BTreeSet<String> {
                 let all = list.as_array().into_iter().flatten();
-                all.filter_map(|one| one["name"].as_str().or(one["metadata"]["name"].as_str())).map(str::to_owned).collect()
+                all.filter_map(|one| one["name"].as_str().or(one["metadata"]["name"].as_str()))
+                    .map(str::to_owned)
+                    .collect()
             };
-            let volumes: BTreeSet<_> = names(&pod["volumes"]).union(&names(&spec["volumeClaimTemplates"])).cloned().collect();
-            let containers = ["containers", "initContainers"].iter().flat_map(|list| pod[*list].as_array().into_iter().flatten());
+            let volumes: BTreeSet<_> = names(&pod["volumes"])
+                .union(&names(&spec["volumeClaimTemplates"]))
+                .cloned()
+                .collect();
+            let containers = ["containers", "initContainers"]
+                .iter()
+                .flat_map(|list| pod[*list].as_array().into_iter().flatten());
             for container in containers {
                 let mounted = names(&container["volumeMounts"]);
-                assert!(mounted.is_subset(&volumes), "{mix}: {mounted:?} of {volumes:?}");
+                assert!(
+                    mounted.is_subset(&volumes),
+                    "{mix}: {mounted:?} of {volumes:?}"
+                );
             }
         }
     }

@@ -99,14 +99,27 @@ pub struct Layout {
 
 impl Default for Layout {
     fn default() -> Self {
-        Self { container: "mariadb", claim: "data", datadir: DATADIR, port: 3306, first: 0 }
+        Self {
+            container: "mariadb",
+            claim: "data",
+            datadir: DATADIR,
+            port: 3306,
+            first: 0,
+        }
     }
 }
 
 impl Shape {
     fn of(source: Source, kind: Kind, version: Version) -> Self {
         let members = if kind == Kind::Single { 1 } else { 3 };
-        Self { source, kind, version, members, storage_class: "bed-dir", size: "1Gi" }
+        Self {
+            source,
+            kind,
+            version,
+            members,
+            storage_class: "bed-dir",
+            size: "1Gi",
+        }
     }
 
     /// A careful user's set.
@@ -129,7 +142,10 @@ impl Shape {
     #[must_use]
     pub fn mix(number: u64, version: Version) -> Self {
         let (mix, kind, members) = Mix::nth(number);
-        Self { members, ..Self::of(Source::Mix(mix), kind, version) }
+        Self {
+            members,
+            ..Self::of(Source::Mix(mix), kind, version)
+        }
     }
 
     /// Galera or replication.
@@ -171,7 +187,11 @@ impl Shape {
     /// What a user of the plugin calls it.
     #[must_use]
     pub fn target(&self) -> String {
-        let kind = if self.source == Source::Operator { "mariadb" } else { "sts" };
+        let kind = if self.source == Source::Operator {
+            "mariadb"
+        } else {
+            "sts"
+        };
         format!("{kind}/{NAME}")
     }
 
@@ -215,7 +235,8 @@ impl Shape {
 }
 
 /// Small servers: a machine of the tests carries a dozen.
-const SMALL_SERVER: &str = "innodb_buffer_pool_size=64M\ninnodb_log_file_size=32M\nmax_connections=60\n";
+const SMALL_SERVER: &str =
+    "innodb_buffer_pool_size=64M\ninnodb_log_file_size=32M\nmax_connections=60\n";
 
 fn resources() -> Value {
     json!({"requests": {"cpu": "50m", "memory": "256Mi"}, "limits": {"memory": "768Mi"}})
@@ -258,24 +279,44 @@ mod tests {
     use super::*;
 
     fn secrets() -> Secrets {
-        Secrets { root: "hush-root".into(), writer: "hush-writer".into(), replication: "hush-replication".into() }
+        Secrets {
+            root: "hush-root".into(),
+            writer: "hush-writer".into(),
+            replication: "hush-replication".into(),
+        }
     }
 
     fn all() -> Vec<Shape> {
         let version = Version::V11_8;
-        let kinds = [Kind::Galera, Kind::Replication, Kind::Single, Kind::Independent];
+        let kinds = [
+            Kind::Galera,
+            Kind::Replication,
+            Kind::Single,
+            Kind::Independent,
+        ];
         let plain = kinds.into_iter().map(|kind| Shape::new(kind, version));
-        let operator = [Kind::Galera, Kind::Replication].into_iter().map(|kind| Shape::operator(kind, version));
-        let habits = Habit::ALL.into_iter().map(|habit| Shape::habit(habit, version));
-        plain.chain(operator).chain(habits).chain([Shape::bitnami(version)]).collect()
+        let operator = [Kind::Galera, Kind::Replication]
+            .into_iter()
+            .map(|kind| Shape::operator(kind, version));
+        let habits = Habit::ALL
+            .into_iter()
+            .map(|habit| Shape::habit(habit, version));
+        plain
+            .chain(operator)
+            .chain(habits)
+            .chain([Shape::bitnami(version)])
+            .collect()
     }
 
     #[test]
     fn passwords_are_in_the_secret_only() {
         for shape in all() {
             let objects = shape.objects(&secrets());
-            let telling: Vec<_> =
-                objects.iter().filter(|object| object.to_string().contains("hush-")).map(|object| &object["kind"]).collect();
+            let telling: Vec<_> = objects
+                .iter()
+                .filter(|object| object.to_string().contains("hush-"))
+                .map(|object| &object["kind"])
+                .collect();
             assert_eq!(telling, ["Secret"], "{}", shape.name());
         }
     }
@@ -286,19 +327,43 @@ mod tests {
         for shape in all() {
             assert!(names.insert(shape.name()), "{} twice", shape.name());
             let objects = shape.objects(&secrets());
-            let Some(set) = objects.iter().find(|object| object["kind"] == "StatefulSet") else {
+            let Some(set) = objects
+                .iter()
+                .find(|object| object["kind"] == "StatefulSet")
+            else {
                 assert_eq!(shape.source, Source::Operator);
                 continue;
             };
             let layout = shape.layout();
             let spec = &set["spec"]["template"]["spec"];
             let mut containers = spec["containers"].as_array().unwrap().iter();
-            let server = containers.find(|container| container["name"] == layout.container).unwrap();
-            assert_eq!(server["ports"][0]["containerPort"], layout.port, "{}", shape.name());
+            let server = containers
+                .find(|container| container["name"] == layout.container)
+                .unwrap();
+            assert_eq!(
+                server["ports"][0]["containerPort"],
+                layout.port,
+                "{}",
+                shape.name()
+            );
             let mounts = server["volumeMounts"].as_array().unwrap();
-            let data = mounts.iter().find(|mount| mount["name"] == layout.claim).unwrap();
-            assert!(layout.datadir.starts_with(data["mountPath"].as_str().unwrap()), "{}", shape.name());
-            assert_eq!(set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0), u64::from(layout.first), "{}", shape.name());
+            let data = mounts
+                .iter()
+                .find(|mount| mount["name"] == layout.claim)
+                .unwrap();
+            assert!(
+                layout
+                    .datadir
+                    .starts_with(data["mountPath"].as_str().unwrap()),
+                "{}",
+                shape.name()
+            );
+            assert_eq!(
+                set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0),
+                u64::from(layout.first),
+                "{}",
+                shape.name()
+            );
         }
     }
 }

@@ -2,9 +2,17 @@
 
 use serde_json::{Value, json};
 
-use super::{DATABASE, DATADIR, Kind, Layout, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, resources};
+use super::{
+    DATABASE, DATADIR, Kind, Layout, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, resources,
+};
 
-pub(super) const LAYOUT: Layout = Layout { container: "mariadb", claim: "storage", datadir: DATADIR, port: 3306, first: 0 };
+pub(super) const LAYOUT: Layout = Layout {
+    container: "mariadb",
+    claim: "storage",
+    datadir: DATADIR,
+    port: 3306,
+    first: 0,
+};
 
 pub(super) fn objects(shape: &Shape) -> Vec<Value> {
     let password = |key: &str| json!({"name": PASSWORDS, "key": key, "generate": false});
@@ -30,7 +38,8 @@ pub(super) fn objects(shape: &Shape) -> Vec<Value> {
     });
     let agent = json!({"resources": {"requests": {"cpu": "5m", "memory": "16Mi"}}});
     if shape.kind == Kind::Galera {
-        object["spec"]["galera"] = json!({"enabled": true, "agent": agent, "providerOptions": {"gcache.size": "32M"}});
+        object["spec"]["galera"] =
+            json!({"enabled": true, "agent": agent, "providerOptions": {"gcache.size": "32M"}});
     } else {
         object["spec"]["replication"] = json!({
             "enabled": true,

@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::{CLIENT_SERVICE, DATABASE, Kind, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, every, resources, spread};
+use super::{
+    CLIENT_SERVICE, DATABASE, Kind, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, every, resources,
+    spread,
+};
 
 /// What a Galera pod does before its server starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +33,10 @@ pub struct Plain {
 
 impl Default for Plain {
     fn default() -> Self {
-        Self { start: Start::Recovers, readiness: Readiness::Serves }
+        Self {
+            start: Start::Recovers,
+            readiness: Readiness::Serves,
+        }
     }
 }
 
@@ -91,8 +97,7 @@ impl Plain {
     }
 
     fn container(self, shape: &Shape) -> Value {
-        let from_secret =
-            |name: &str, key: &str| json!({"name": name, "valueFrom": {"secretKeyRef": {"name": PASSWORDS, "key": key}}});
+        let from_secret = |name: &str, key: &str| json!({"name": name, "valueFrom": {"secretKeyRef": {"name": PASSWORDS, "key": key}}});
         let answers = probe("exec timeout 3 mariadb -uroot -Ne 'SELECT 1'");
         let serves = match (shape.kind, self.readiness) {
             (Kind::Galera, Readiness::Serves) => probe(
@@ -140,7 +145,9 @@ impl Plain {
         );
         match shape.kind {
             Kind::Galera => format!("{accounts}{writer}SQL\n{}", galera_start(self.start, shape)),
-            Kind::Single | Kind::Independent => format!("{accounts}{writer}SQL\nexec docker-entrypoint.sh mariadbd\n"),
+            Kind::Single | Kind::Independent => {
+                format!("{accounts}{writer}SQL\nexec docker-entrypoint.sh mariadbd\n")
+            }
             Kind::Replication => format!(
                 "{accounts}CREATE USER replication@'%' IDENTIFIED BY '$REPLICATION_PASSWORD';\n\
                  GRANT REPLICATION SLAVE ON *.* TO replication@'%';\n{writer}SQL\n\
@@ -177,7 +184,10 @@ fn server_config(shape: &Shape) -> String {
 }
 
 fn galera_start(start: Start, shape: &Shape) -> String {
-    let (peers, first) = (shape.pods().collect::<Vec<_>>().join(" "), shape.layout().first);
+    let (peers, first) = (
+        shape.pods().collect::<Vec<_>>().join(" "),
+        shape.layout().first,
+    );
     let recovers = match start {
         Start::Plain => "",
         Start::Recovers => {
@@ -220,12 +230,27 @@ mod tests {
 
     #[test]
     fn start_scripts_are_bash() {
-        for kind in [Kind::Galera, Kind::Replication, Kind::Single, Kind::Independent] {
+        for kind in [
+            Kind::Galera,
+            Kind::Replication,
+            Kind::Single,
+            Kind::Independent,
+        ] {
             for start in [Start::Recovers, Start::Plain] {
-                let plain = Plain { start, ..Plain::default() };
+                let plain = Plain {
+                    start,
+                    ..Plain::default()
+                };
                 let script = plain.start_script(&Shape::plain(plain, kind, Version::V10_11));
-                let ended = std::process::Command::new("bash").args(["-n", "-c", &script]).output().unwrap();
-                assert!(ended.status.success(), "{}\n{script}", String::from_utf8_lossy(&ended.stderr));
+                let ended = std::process::Command::new("bash")
+                    .args(["-n", "-c", &script])
+                    .output()
+                    .unwrap();
+                assert!(
+                    ended.status.success(),
+                    "{}\n{script}",
+                    String::from_utf8_lossy(&ended.stderr)
+                );
             }
         }
     }

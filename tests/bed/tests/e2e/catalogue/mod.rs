@@ -38,10 +38,20 @@ pub fn catalogue(all: bool) -> Vec<Group> {
     if all {
         groups.extend(faults(V11_8, V10_11));
         groups.extend(slow::groups(V11_8, V10_11));
-        groups.extend((0..MIXES).map(|number| mix_group(number, if number % 2 == 0 { V11_8 } else { V10_11 })));
+        groups.extend(
+            (0..MIXES)
+                .map(|number| mix_group(number, if number % 2 == 0 { V11_8 } else { V10_11 })),
+        );
         groups.extend((0..MIXES / 2).map(|number| {
-            let scenario = Scenario { name: format!("mixes::restored::{number}"), spoils: SPOILS, body: mixes::restored };
-            Group { scenarios: vec![scenario], ..mix_group(number, if number % 2 == 0 { V10_11 } else { V11_8 }) }
+            let scenario = Scenario {
+                name: format!("mixes::restored::{number}"),
+                spoils: SPOILS,
+                body: mixes::restored,
+            };
+            Group {
+                scenarios: vec![scenario],
+                ..mix_group(number, if number % 2 == 0 { V10_11 } else { V11_8 })
+            }
         }));
         groups.extend(faults(V10_11, V11_8));
         groups.extend(slow::states(V11_8));
@@ -56,7 +66,15 @@ fn faults(one: Version, other: Version) -> Vec<Group> {
     groups.extend(other_groups(one, other));
     groups.extend(operator_groups(one));
     groups.extend(bitnami_groups(one));
-    groups.extend(habit_groups(&[Habit::Port, Habit::DatadirConfig, Habit::Sidecar, Habit::NoPassword], one));
+    groups.extend(habit_groups(
+        &[
+            Habit::Port,
+            Habit::DatadirConfig,
+            Habit::Sidecar,
+            Habit::NoPassword,
+        ],
+        one,
+    ));
     groups.extend(grastate_groups(one, other));
     groups.extend(recovery_groups(one, other));
     groups.extend(upgrade_groups(Version::V10_11));
@@ -72,36 +90,85 @@ fn galera_groups(one: Version, other: Version) -> Vec<Group> {
             &[
                 ("contract::galera", KEEPS, contract::galera),
                 ("status::healthy_galera", KEEPS, status::healthy),
-                ("sql::right_server_of_galera", KEEPS, sql::right_server_of_galera),
+                (
+                    "sql::right_server_of_galera",
+                    KEEPS,
+                    sql::right_server_of_galera,
+                ),
                 ("sql::nothing_leaks", KEEPS, sql::nothing_leaks),
                 ("status::member_killed", KEEPS, galera::member_killed),
                 ("watch::member_killed", KEEPS, watch::member_killed),
-                ("watch::allowed_stop_loses_nothing", KEEPS, watch::allowed_stop_loses_nothing),
+                (
+                    "watch::allowed_stop_loses_nothing",
+                    KEEPS,
+                    watch::allowed_stop_loses_nothing,
+                ),
                 ("status::no_right_to_exec", KEEPS, access::no_right_to_exec),
-                ("permissions::roles_of_the_page", KEEPS, permissions::roles_of_the_page),
-                ("permissions::nothing_without_a_permission", KEEPS, permissions::nothing_without_a_permission),
-                ("status::wrong_root_password", KEEPS, access::wrong_root_password),
+                (
+                    "permissions::roles_of_the_page",
+                    KEEPS,
+                    permissions::roles_of_the_page,
+                ),
+                (
+                    "permissions::nothing_without_a_permission",
+                    KEEPS,
+                    permissions::nothing_without_a_permission,
+                ),
+                (
+                    "status::wrong_root_password",
+                    KEEPS,
+                    access::wrong_root_password,
+                ),
                 ("status::nothing_there", KEEPS, access::nothing_there),
-                ("status::secrets_stay_secret", KEEPS, access::secrets_stay_secret),
-                ("status::network_partition_of_pods", KEEPS, galera::network_partition),
+                (
+                    "status::secrets_stay_secret",
+                    KEEPS,
+                    access::secrets_stay_secret,
+                ),
+                (
+                    "status::network_partition_of_pods",
+                    KEEPS,
+                    galera::network_partition,
+                ),
                 ("status::split_brain", SPOILS, galera::split_brain),
             ],
         ),
         group(
-            Shape::plain(Plain { readiness: Readiness::Answers, ..Plain::default() }, Kind::Galera, other),
+            Shape::plain(
+                Plain {
+                    readiness: Readiness::Answers,
+                    ..Plain::default()
+                },
+                Kind::Galera,
+                other,
+            ),
             &[
                 ("status::healthy_galera", KEEPS, status::healthy),
                 ("status::member_in_sst", KEEPS, galera::member_in_sst),
-                ("bed::galera_loses_nothing", KEEPS, promises::galera_loses_nothing),
+                (
+                    "bed::galera_loses_nothing",
+                    KEEPS,
+                    promises::galera_loses_nothing,
+                ),
                 ("status::zombie", KEEPS, galera::zombie),
                 ("rebuild::zombie", KEEPS, rebuild::zombie),
                 ("status::limbo", SPOILS, outage::limbo),
                 ("status::crash_loop", SPOILS, outage::crash_loop),
             ],
         ),
-        group(galera(other), &[("contract::galera", SPOILS, contract::galera)]),
         group(
-            Shape::plain(Plain { start: Start::Plain, ..Plain::default() }, Kind::Galera, one),
+            galera(other),
+            &[("contract::galera", SPOILS, contract::galera)],
+        ),
+        group(
+            Shape::plain(
+                Plain {
+                    start: Start::Plain,
+                    ..Plain::default()
+                },
+                Kind::Galera,
+                one,
+            ),
             &[("status::zero_uuid", SPOILS, outage::zero_uuid)],
         ),
     ]
@@ -113,12 +180,28 @@ fn other_groups(one: Version, other: Version) -> Vec<Group> {
             Shape::new(Kind::Replication, one),
             &[
                 ("status::healthy_replication", KEEPS, status::healthy),
-                ("sql::right_server_of_replication", KEEPS, sql::right_server_of_replication),
+                (
+                    "sql::right_server_of_replication",
+                    KEEPS,
+                    sql::right_server_of_replication,
+                ),
                 ("sql::accounts", KEEPS, sql::accounts),
-                ("status::two_writable_servers", KEEPS, replication::two_writable_servers),
-                ("status::replica_stopped_by_an_error", KEEPS, replication::replica_stopped_by_an_error),
+                (
+                    "status::two_writable_servers",
+                    KEEPS,
+                    replication::two_writable_servers,
+                ),
+                (
+                    "status::replica_stopped_by_an_error",
+                    KEEPS,
+                    replication::replica_stopped_by_an_error,
+                ),
                 ("status::errant_replica", KEEPS, replication::errant_replica),
-                ("status::read_only_primary", KEEPS, replication::read_only_primary),
+                (
+                    "status::read_only_primary",
+                    KEEPS,
+                    replication::read_only_primary,
+                ),
                 ("contract::replication", SPOILS, contract::replication),
             ],
         ),
@@ -126,19 +209,53 @@ fn other_groups(one: Version, other: Version) -> Vec<Group> {
             Shape::new(Kind::Replication, other),
             &[
                 ("status::healthy_replication", KEEPS, status::healthy),
-                ("watch::replication_keeps_its_primary", KEEPS, watch::replication_keeps_its_primary),
+                (
+                    "watch::replication_keeps_its_primary",
+                    KEEPS,
+                    watch::replication_keeps_its_primary,
+                ),
                 ("sql::values_are_exact", KEEPS, sql::values_are_exact),
-                ("sql::slips_change_nothing", KEEPS, sql::slips_change_nothing),
-                ("sql::large_results_stream", KEEPS, sql::large_results_stream),
-                ("sql::interrupt_stops_the_statement", KEEPS, sql::interrupt_stops_the_statement),
-                ("bed::replication_loses_nothing", KEEPS, promises::replication_loses_nothing),
+                (
+                    "sql::slips_change_nothing",
+                    KEEPS,
+                    sql::slips_change_nothing,
+                ),
+                (
+                    "sql::large_results_stream",
+                    KEEPS,
+                    sql::large_results_stream,
+                ),
+                (
+                    "sql::interrupt_stops_the_statement",
+                    KEEPS,
+                    sql::interrupt_stops_the_statement,
+                ),
+                (
+                    "bed::replication_loses_nothing",
+                    KEEPS,
+                    promises::replication_loses_nothing,
+                ),
             ],
         ),
         group(
-            Shape { storage_class: "bed-ext4", size: "512Mi", ..Shape::new(Kind::Single, one) },
-            &[("status::healthy_single", KEEPS, status::healthy), ("status::volume_full", KEEPS, single::volume_full)],
+            Shape {
+                storage_class: "bed-ext4",
+                size: "512Mi",
+                ..Shape::new(Kind::Single, one)
+            },
+            &[
+                ("status::healthy_single", KEEPS, status::healthy),
+                ("status::volume_full", KEEPS, single::volume_full),
+            ],
         ),
-        group(Shape::new(Kind::Independent, other), &[("status::independent_servers", SPOILS, single::independent_servers)]),
+        group(
+            Shape::new(Kind::Independent, other),
+            &[(
+                "status::independent_servers",
+                SPOILS,
+                single::independent_servers,
+            )],
+        ),
     ]
 }
 
@@ -148,25 +265,65 @@ fn operator_groups(one: Version) -> Vec<Group> {
             Shape::operator(Kind::Galera, one),
             &[
                 ("status::healthy", KEEPS, status::healthy),
-                ("permissions::roles_of_the_page", KEEPS, permissions::roles_of_the_page),
+                (
+                    "permissions::roles_of_the_page",
+                    KEEPS,
+                    permissions::roles_of_the_page,
+                ),
                 ("status::suspended", KEEPS, operator::suspended),
-                ("status::object_without_a_set", KEEPS, operator::object_without_a_set),
-                ("status::forced_bootstrap_left", KEEPS, operator::forced_bootstrap_left),
-                ("status::bootstrap_file_left", KEEPS, operator::bootstrap_file_left),
-                ("status::failed_backup_shown_complete", KEEPS, operator::failed_backup_shown_complete),
-                ("status::network_partition_of_pods", KEEPS, galera::network_partition),
-                ("steering::suspend_and_unsuspend", KEEPS, steering::suspend_and_unsuspend),
+                (
+                    "status::object_without_a_set",
+                    KEEPS,
+                    operator::object_without_a_set,
+                ),
+                (
+                    "status::forced_bootstrap_left",
+                    KEEPS,
+                    operator::forced_bootstrap_left,
+                ),
+                (
+                    "status::bootstrap_file_left",
+                    KEEPS,
+                    operator::bootstrap_file_left,
+                ),
+                (
+                    "status::failed_backup_shown_complete",
+                    KEEPS,
+                    operator::failed_backup_shown_complete,
+                ),
+                (
+                    "status::network_partition_of_pods",
+                    KEEPS,
+                    galera::network_partition,
+                ),
+                (
+                    "steering::suspend_and_unsuspend",
+                    KEEPS,
+                    steering::suspend_and_unsuspend,
+                ),
                 ("steering::would_lose", KEEPS, steering::would_lose),
                 ("status::rollout_paused", SPOILS, operator::rollout_paused),
-                ("grastate::crash_at_rest", SPOILS, grastate::operator::crash_at_rest),
+                (
+                    "grastate::crash_at_rest",
+                    SPOILS,
+                    grastate::operator::crash_at_rest,
+                ),
             ],
         ),
         group(
             Shape::operator(Kind::Replication, one),
             &[
                 ("status::healthy", KEEPS, status::healthy),
-                ("status::three_opinions_of_the_primary", KEEPS, operator::three_opinions_of_the_primary),
-                ("status::replica_of_a_replica", SPOILS, operator::replica_of_a_replica),
+                (
+                    "status::three_opinions_of_the_primary",
+                    KEEPS,
+                    operator::three_opinions_of_the_primary,
+                ),
+                (
+                    "status::replica_of_a_replica",
+                    SPOILS,
+                    operator::replica_of_a_replica,
+                ),
             ],
         ),
     ]
@@ -177,9 +334,17 @@ fn bitnami_groups(one: Version) -> Vec<Group> {
         Shape::bitnami(one),
         &[
             ("status::healthy", KEEPS, status::healthy),
-            ("status::scaling_in_deletes", KEEPS, galera::scaling_in_deletes),
+            (
+                "status::scaling_in_deletes",
+                KEEPS,
+                galera::scaling_in_deletes,
+            ),
             ("status::member_killed", KEEPS, galera::member_killed),
-            ("status::network_partition_of_pods", KEEPS, galera::network_partition),
+            (
+                "status::network_partition_of_pods",
+                KEEPS,
+                galera::network_partition,
+            ),
             ("status::zombie", SPOILS, galera::zombie),
         ],
     )]
@@ -187,7 +352,15 @@ fn bitnami_groups(one: Version) -> Vec<Group> {
 
 /// One server each, but for one of them.
 fn habit_groups(habits: &[Habit], version: Version) -> Vec<Group> {
-    habits.iter().map(|habit| group(Shape::habit(*habit, version), &[("status::habit", KEEPS, habits::habit)])).collect()
+    habits
+        .iter()
+        .map(|habit| {
+            group(
+                Shape::habit(*habit, version),
+                &[("status::habit", KEEPS, habits::habit)],
+            )
+        })
+        .collect()
 }
 
 /// The number of combinations of habits that are tried.
@@ -196,7 +369,15 @@ const MIXES: u64 = 16;
 fn mix_group(number: u64, version: Version) -> Group {
     let body = mixes::keep_every_row;
     let name = format!("mixes::keep_every_row::{number}::{version}");
-    Group { shape: Shape::mix(number, version), alone: false, scenarios: vec![Scenario { name, spoils: SPOILS, body }] }
+    Group {
+        shape: Shape::mix(number, version),
+        alone: false,
+        scenarios: vec![Scenario {
+            name,
+            spoils: SPOILS,
+            body,
+        }],
+    }
 }
 
 /// Data directories of stopped members.
@@ -207,13 +388,28 @@ fn grastate_groups(one: Version, other: Version) -> Vec<Group> {
             galera(one),
             &[
                 ("grastate::clean_stop", KEEPS, grastate::outage::clean_stop),
-                ("permissions::helpers_of_the_page", KEEPS, permissions::helpers_of_the_page),
-                ("grastate::foreign_history", KEEPS, grastate::volumes::foreign_history),
-                ("grastate::volume_gone", KEEPS, grastate::volumes::volume_gone),
+                (
+                    "permissions::helpers_of_the_page",
+                    KEEPS,
+                    permissions::helpers_of_the_page,
+                ),
+                (
+                    "grastate::foreign_history",
+                    KEEPS,
+                    grastate::volumes::foreign_history,
+                ),
+                (
+                    "grastate::volume_gone",
+                    KEEPS,
+                    grastate::volumes::volume_gone,
+                ),
                 ("grastate::crash", SPOILS, grastate::outage::crash),
             ],
         ),
-        group(galera(other), &[("grastate::half_copy", SPOILS, grastate::outage::half_copy)]),
+        group(
+            galera(other),
+            &[("grastate::half_copy", SPOILS, grastate::outage::half_copy)],
+        ),
     ]
 }
 
@@ -224,13 +420,27 @@ fn recovery_groups(one: Version, other: Version) -> Vec<Group> {
             Shape::new(Kind::Galera, one),
             &[
                 ("recover::all_killed", KEEPS, recover::all_killed),
-                ("recover::who_lives_knows_less", KEEPS, recover::who_lives_knows_less),
+                (
+                    "recover::who_lives_knows_less",
+                    KEEPS,
+                    recover::who_lives_knows_less,
+                ),
                 ("rebuild::live_member", KEEPS, rebuild::live_member),
                 ("volumes::pruned", KEEPS, volumes::pruned),
             ],
         ),
-        group(Shape::new(Kind::Replication, one), &[("scale::new_replica", KEEPS, scale::new_replica)]),
-        group(Shape::new(Kind::Galera, other), &[("operations::killed_and_resumed", KEEPS, operations::killed_and_resumed)]),
+        group(
+            Shape::new(Kind::Replication, one),
+            &[("scale::new_replica", KEEPS, scale::new_replica)],
+        ),
+        group(
+            Shape::new(Kind::Galera, other),
+            &[(
+                "operations::killed_and_resumed",
+                KEEPS,
+                operations::killed_and_resumed,
+            )],
+        ),
     ]
 }
 
@@ -242,11 +452,18 @@ fn upgrade_groups(older: Version) -> Vec<Group> {
         group(
             galera,
             &[
-                ("upgrade::does_not_come_up", KEEPS, upgrade::does_not_come_up),
+                (
+                    "upgrade::does_not_come_up",
+                    KEEPS,
+                    upgrade::does_not_come_up,
+                ),
                 ("upgrade::next_series", SPOILS, upgrade::next_series),
             ],
         ),
-        group(replication, &[("upgrade::restart::replication", KEEPS, upgrade::restart)]),
+        group(
+            replication,
+            &[("upgrade::restart::replication", KEEPS, upgrade::restart)],
+        ),
     ]
 }
 
@@ -256,17 +473,39 @@ fn lonely_groups(one: Version, other: Version) -> Vec<Group> {
         Shape::new(Kind::Galera, one),
         &[
             ("status::dead_node", KEEPS, nodes::dead_node),
-            ("status::network_partition_of_a_node", KEEPS, nodes::network_partition),
+            (
+                "status::network_partition_of_a_node",
+                KEEPS,
+                nodes::network_partition,
+            ),
             ("status::api_server_down", KEEPS, nodes::api_server_down),
-            ("watch::api_server_restart", KEEPS, watch::api_server_restart),
+            (
+                "watch::api_server_restart",
+                KEEPS,
+                watch::api_server_restart,
+            ),
             ("status::claim_deleted", SPOILS, galera::claim_deleted),
         ],
     );
     let faults = group(
-        Shape { storage_class: "bed-ext4", size: "768Mi", ..Shape::new(Kind::Galera, other) },
-        &[("bed::forgotten_faults_are_undone", SPOILS, promises::forgotten_faults_are_undone)],
+        Shape {
+            storage_class: "bed-ext4",
+            size: "768Mi",
+            ..Shape::new(Kind::Galera, other)
+        },
+        &[(
+            "bed::forgotten_faults_are_undone",
+            SPOILS,
+            promises::forgotten_faults_are_undone,
+        )],
     );
-    [nodes, faults].into_iter().map(|group| Group { alone: true, ..group }).collect()
+    [nodes, faults]
+        .into_iter()
+        .map(|group| Group {
+            alone: true,
+            ..group
+        })
+        .collect()
 }
 
 fn group(shape: Shape, scenarios: &[(&str, bool, Body)]) -> Group {
@@ -280,13 +519,19 @@ fn group(shape: Shape, scenarios: &[(&str, bool, Body)]) -> Group {
         spoils: *spoils,
         body: *body,
     };
-    Group { shape, alone: false, scenarios: scenarios.iter().map(scenario).collect() }
+    Group {
+        shape,
+        alone: false,
+        scenarios: scenarios.iter().map(scenario).collect(),
+    }
 }
 
 fn forget_repeated(groups: &mut Vec<Group>) {
     let mut seen = std::collections::BTreeSet::new();
     for group in groups.iter_mut() {
-        group.scenarios.retain(|scenario| seen.insert(scenario.name.clone()));
+        group
+            .scenarios
+            .retain(|scenario| seen.insert(scenario.name.clone()));
     }
     groups.retain(|group| !group.scenarios.is_empty());
 }

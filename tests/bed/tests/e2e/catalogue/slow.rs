@@ -31,8 +31,14 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
     groups.extend(volume_groups(one, other));
     groups.extend(backups(other));
     groups.extend(restores(one, other));
-    let documents = [(Kind::Galera, "documents::typed::galera"), (Kind::Replication, "documents::typed::replication")];
-    groups.extend(documents.map(|(kind, name)| group(Shape::new(kind, one), &[(name, SPOILS, documents::typed)])));
+    let documents = [
+        (Kind::Galera, "documents::typed::galera"),
+        (Kind::Replication, "documents::typed::replication"),
+    ];
+    groups.extend(
+        documents
+            .map(|(kind, name)| group(Shape::new(kind, one), &[(name, SPOILS, documents::typed)])),
+    );
     groups
 }
 
@@ -41,12 +47,23 @@ pub(super) fn states(one: Version) -> Vec<Group> {
     let operator = Shape::operator(Kind::Galera, one);
     let plain = Shape::new(Kind::Galera, one);
     let states = [
-        group(plain, &[("status::joiner_that_its_probe_kills", SPOILS, galera::joiner_that_its_probe_kills)]),
+        group(
+            plain,
+            &[(
+                "status::joiner_that_its_probe_kills",
+                SPOILS,
+                galera::joiner_that_its_probe_kills,
+            )],
+        ),
         group(
             operator.clone(),
             &[
                 ("status::member_killed", KEEPS, galera::member_killed),
-                ("status::recovers_by_itself", KEEPS, operator::recovers_by_itself),
+                (
+                    "status::recovers_by_itself",
+                    KEEPS,
+                    operator::recovers_by_itself,
+                ),
                 ("status::split_brain", SPOILS, galera::split_brain),
             ],
         ),
@@ -60,16 +77,29 @@ pub(super) fn states(one: Version) -> Vec<Group> {
             ],
         ),
     ];
-    let dead = [operator, Shape::bitnami(one)]
-        .map(|shape| Group { alone: true, ..group(shape, &[("status::dead_node", SPOILS, nodes::dead_node)]) });
-    states.into_iter().chain(habit_groups(&Habit::ALL, one)).chain(dead).collect()
+    let dead = [operator, Shape::bitnami(one)].map(|shape| Group {
+        alone: true,
+        ..group(shape, &[("status::dead_node", SPOILS, nodes::dead_node)])
+    });
+    states
+        .into_iter()
+        .chain(habit_groups(&Habit::ALL, one))
+        .chain(dead)
+        .collect()
 }
 
 /// The rest of them.
 fn operations(one: Version, other: Version) -> Vec<Group> {
-    let elsewhere = Shape { kind: Kind::Galera, members: 3, ..Shape::habit(Habit::DatadirConfig, other) };
+    let elsewhere = Shape {
+        kind: Kind::Galera,
+        members: 3,
+        ..Shape::habit(Habit::DatadirConfig, other)
+    };
     vec![
-        group(elsewhere, &[("recover::all_killed", KEEPS, recover::all_killed)]),
+        group(
+            elsewhere,
+            &[("recover::all_killed", KEEPS, recover::all_killed)],
+        ),
         group(
             Shape::new(Kind::Galera, one),
             &[
@@ -77,8 +107,16 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
                 ("recover::chosen_behind", KEEPS, recover::chosen_behind),
                 ("recover::frozen", KEEPS, recover::rows::frozen),
                 ("recover::two_halves", KEEPS, recover::rows::two_halves),
-                ("recover::simultaneous_stop", KEEPS, recover::rows::simultaneous_stop),
-                ("recover::foreign_history", KEEPS, recover::rows::foreign_history),
+                (
+                    "recover::simultaneous_stop",
+                    KEEPS,
+                    recover::rows::simultaneous_stop,
+                ),
+                (
+                    "recover::foreign_history",
+                    KEEPS,
+                    recover::rows::foreign_history,
+                ),
                 ("recover::half_copy", SPOILS, recover::rows::half_copy),
                 ("recover::donor_killed", SPOILS, recover::rows::donor_killed),
             ],
@@ -87,46 +125,121 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             Shape::new(Kind::Galera, other),
             &[
                 ("recover::by_hand", KEEPS, recover::rows::by_hand),
-                ("recover::killed_in_ddl", KEEPS, recover::lost::killed_in_ddl),
+                (
+                    "recover::killed_in_ddl",
+                    KEEPS,
+                    recover::lost::killed_in_ddl,
+                ),
                 ("recover::not_flushed", KEEPS, recover::lost::not_flushed),
-                ("recover::paused_partition", KEEPS, recover::disturbed::paused_partition),
+                (
+                    "recover::paused_partition",
+                    KEEPS,
+                    recover::disturbed::paused_partition,
+                ),
                 ("recover::rounds", SPOILS, recover::rows::rounds),
             ],
         ),
         group(
             Shape::new(Kind::Galera, one),
             &[
-                ("recover::scaled_from_outside", KEEPS, recover::disturbed::scaled_from_outside),
+                (
+                    "recover::scaled_from_outside",
+                    KEEPS,
+                    recover::disturbed::scaled_from_outside,
+                ),
                 ("recover::on_hold", KEEPS, recover::held::on_hold),
-                ("recover::scaled_to_zero", KEEPS, recover::held::scaled_to_zero),
-                ("recover::scaled_and_back", KEEPS, recover::held::scaled_and_back),
-                ("recover::wrong_one_bootstrapped", KEEPS, recover::held::wrong_one_bootstrapped),
-                ("recover::wrong_one_killed", KEEPS, recover::held::wrong_one_killed),
-                ("recover::bootstrap_node_killed", KEEPS, recover::disturbed::bootstrap_node_killed),
-                ("recover::bootstrap_node_evicted", KEEPS, recover::disturbed::bootstrap_node_evicted),
-                ("recover::helpers_refused", KEEPS, recover::disturbed::helpers_refused),
-                ("recover::when_scaled_delete", KEEPS, recover::disturbed::when_scaled_delete),
-                ("recover::switch_left", KEEPS, recover::disturbed::switch_left),
-                ("recover::heavy_member", KEEPS, recover::disturbed::heavy_member),
+                (
+                    "recover::scaled_to_zero",
+                    KEEPS,
+                    recover::held::scaled_to_zero,
+                ),
+                (
+                    "recover::scaled_and_back",
+                    KEEPS,
+                    recover::held::scaled_and_back,
+                ),
+                (
+                    "recover::wrong_one_bootstrapped",
+                    KEEPS,
+                    recover::held::wrong_one_bootstrapped,
+                ),
+                (
+                    "recover::wrong_one_killed",
+                    KEEPS,
+                    recover::held::wrong_one_killed,
+                ),
+                (
+                    "recover::bootstrap_node_killed",
+                    KEEPS,
+                    recover::disturbed::bootstrap_node_killed,
+                ),
+                (
+                    "recover::bootstrap_node_evicted",
+                    KEEPS,
+                    recover::disturbed::bootstrap_node_evicted,
+                ),
+                (
+                    "recover::helpers_refused",
+                    KEEPS,
+                    recover::disturbed::helpers_refused,
+                ),
+                (
+                    "recover::when_scaled_delete",
+                    KEEPS,
+                    recover::disturbed::when_scaled_delete,
+                ),
+                (
+                    "recover::switch_left",
+                    KEEPS,
+                    recover::disturbed::switch_left,
+                ),
+                (
+                    "recover::heavy_member",
+                    KEEPS,
+                    recover::disturbed::heavy_member,
+                ),
             ],
         ),
         Group {
             alone: true,
-            ..group(Shape::new(Kind::Galera, one), &[("recover::with_its_node", SPOILS, recover::lost::with_its_node)])
+            ..group(
+                Shape::new(Kind::Galera, one),
+                &[(
+                    "recover::with_its_node",
+                    SPOILS,
+                    recover::lost::with_its_node,
+                )],
+            )
         },
         group(
             Shape::new(Kind::Galera, one),
             &[
-                ("operations::stop_and_start", KEEPS, operations::stop_and_start),
-                ("operations::killed_and_taken_back", KEEPS, operations::killed_and_taken_back),
+                (
+                    "operations::stop_and_start",
+                    KEEPS,
+                    operations::stop_and_start,
+                ),
+                (
+                    "operations::killed_and_taken_back",
+                    KEEPS,
+                    operations::killed_and_taken_back,
+                ),
             ],
         ),
         group(
             Shape::new(Kind::Galera, other),
             &[
-                ("operations::stop_and_start", KEEPS, operations::stop_and_start),
+                (
+                    "operations::stop_and_start",
+                    KEEPS,
+                    operations::stop_and_start,
+                ),
                 ("operations::two_at_once", KEEPS, operations::two_at_once),
-                ("operations::asleep_and_taken_over", KEEPS, operations::asleep_and_taken_over),
+                (
+                    "operations::asleep_and_taken_over",
+                    KEEPS,
+                    operations::asleep_and_taken_over,
+                ),
             ],
         ),
     ]
@@ -149,37 +262,77 @@ fn upgrades(older: Version) -> Vec<Group> {
             galera.clone(),
             &[
                 ("disturbed::pods_deleted", KEEPS, disturbed::pods_deleted),
-                ("disturbed::image_set_back", KEEPS, disturbed::image_set_back),
+                (
+                    "disturbed::image_set_back",
+                    KEEPS,
+                    disturbed::image_set_back,
+                ),
                 ("disturbed::never_synced", KEEPS, disturbed::never_synced),
                 ("disturbed::outstayed", KEEPS, disturbed::outstayed),
                 ("disturbed::scaled", SPOILS, disturbed::scaled),
             ],
         ),
         group(
-            Shape { storage_class: "bed-ext4", size: "768Mi", ..galera.clone() },
+            Shape {
+                storage_class: "bed-ext4",
+                size: "768Mi",
+                ..galera.clone()
+            },
             &[("disturbed::no_room", SPOILS, disturbed::no_room)],
         ),
         Group {
             alone: true,
             ..group(
                 galera.clone(),
-                &[("disturbed::drained", KEEPS, disturbed::drained), ("disturbed::node_lost", SPOILS, disturbed::node_lost)],
+                &[
+                    ("disturbed::drained", KEEPS, disturbed::drained),
+                    ("disturbed::node_lost", SPOILS, disturbed::node_lost),
+                ],
             )
         },
-        group(galera, &[("upgrade::plain_way", SPOILS, upgrade::plain_way)]),
+        group(
+            galera,
+            &[("upgrade::plain_way", SPOILS, upgrade::plain_way)],
+        ),
         group(
             replication.clone(),
             &[
-                ("upgrade::by_partition::replication", KEEPS, upgrade::by_partition),
-                ("upgrade::primary_elsewhere::replication", KEEPS, upgrade::primary_elsewhere),
-                ("upgrade::interrupted_switchover::replication", KEEPS, upgrade::interrupted_switchover),
-                ("upgrade::next_series::replication", SPOILS, upgrade::next_series),
+                (
+                    "upgrade::by_partition::replication",
+                    KEEPS,
+                    upgrade::by_partition,
+                ),
+                (
+                    "upgrade::primary_elsewhere::replication",
+                    KEEPS,
+                    upgrade::primary_elsewhere,
+                ),
+                (
+                    "upgrade::interrupted_switchover::replication",
+                    KEEPS,
+                    upgrade::interrupted_switchover,
+                ),
+                (
+                    "upgrade::next_series::replication",
+                    SPOILS,
+                    upgrade::next_series,
+                ),
             ],
         ),
-        group(replication, &[("upgrade::plain_way::replication", SPOILS, upgrade::plain_way)]),
+        group(
+            replication,
+            &[(
+                "upgrade::plain_way::replication",
+                SPOILS,
+                upgrade::plain_way,
+            )],
+        ),
         group(
             Shape::operator(Kind::Galera, older),
-            &[("upgrade::by_partition", KEEPS, upgrade::by_partition), ("upgrade::strategies", SPOILS, upgrade::strategies)],
+            &[
+                ("upgrade::by_partition", KEEPS, upgrade::by_partition),
+                ("upgrade::strategies", SPOILS, upgrade::strategies),
+            ],
         ),
         group(
             Shape::operator(Kind::Replication, older),
@@ -203,20 +356,47 @@ fn backups(version: Version) -> Vec<Group> {
     };
     let operated = [Kind::Galera, Kind::Replication].map(|kind| of(Shape::operator(kind, version)));
     let cut = group(
-        Shape { storage_class: "bed-ext4", size: "1Gi", ..Shape::new(Kind::Single, version) },
+        Shape {
+            storage_class: "bed-ext4",
+            size: "1Gi",
+            ..Shape::new(Kind::Single, version)
+        },
         &[("backup::cut", KEEPS, backup::cut)],
     );
-    let compared = [Shape::new(Kind::Replication, version), Shape::operator(Kind::Replication, version)];
+    let compared = [
+        Shape::new(Kind::Replication, version),
+        Shape::operator(Kind::Replication, version),
+    ];
     let asked = [Kind::Galera, Kind::Replication].map(|kind| Shape::operator(kind, version));
-    let odd = [Shape::operator(Kind::Galera, version), Shape::operator(Kind::Replication, version)];
-    let odd = odd.into_iter().chain([Shape::bitnami(version), Shape::new(Kind::Replication, version)]);
+    let odd = [
+        Shape::operator(Kind::Galera, version),
+        Shape::operator(Kind::Replication, version),
+    ];
+    let odd = odd.into_iter().chain([
+        Shape::bitnami(version),
+        Shape::new(Kind::Replication, version),
+    ]);
     operated
         .into_iter()
         .chain([cut])
         .chain(odd.map(|shape| group(shape, &[("contents::unusual", KEEPS, contents::unusual)])))
-        .chain(asked.map(|shape| group(shape, &[("backup::by_the_operator", KEEPS, backup::by_the_operator)])))
-        .chain(compared.map(|shape| group(shape, &[("verify::differences", KEEPS, verify::differences)])))
-        .chain([of(Shape::bitnami(version)), of(Shape::new(Kind::Single, version)), of(Shape::new(Kind::Galera, version))])
+        .chain(asked.map(|shape| {
+            group(
+                shape,
+                &[("backup::by_the_operator", KEEPS, backup::by_the_operator)],
+            )
+        }))
+        .chain(compared.map(|shape| {
+            group(
+                shape,
+                &[("verify::differences", KEEPS, verify::differences)],
+            )
+        }))
+        .chain([
+            of(Shape::bitnami(version)),
+            of(Shape::new(Kind::Single, version)),
+            of(Shape::new(Kind::Galera, version)),
+        ])
         .collect()
 }
 
@@ -227,7 +407,12 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
     let mut groups = vec![
         group(
             Shape::new(Kind::Galera, one),
-            &[("backup_faults::snapshot", KEEPS, backup_faults::snapshot), snapshot, files, destroyed],
+            &[
+                ("backup_faults::snapshot", KEEPS, backup_faults::snapshot),
+                snapshot,
+                files,
+                destroyed,
+            ],
         ),
         group(
             Shape::new(Kind::Replication, other),
@@ -250,10 +435,24 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
         group(Shape::operator(Kind::Replication, one), &[snapshot, files]),
         group(Shape::bitnami(other), &[snapshot, destroyed]),
     ];
-    let receiver = group(Shape::new(Kind::Single, other), &[("backup_faults::receiver", SPOILS, backup_faults::receiver)]);
-    let measured = [(Kind::Galera, "backup::beside_writers"), (Kind::Replication, "backup::beside_writers::replication")];
-    let measured = measured.map(|(kind, name)| group(Shape::new(kind, one), &[(name, SPOILS, backup::beside_writers)]));
-    groups.extend(measured.into_iter().chain([receiver]).map(|group| Group { alone: true, ..group }));
+    let receiver = group(
+        Shape::new(Kind::Single, other),
+        &[("backup_faults::receiver", SPOILS, backup_faults::receiver)],
+    );
+    let measured = [
+        (Kind::Galera, "backup::beside_writers"),
+        (Kind::Replication, "backup::beside_writers::replication"),
+    ];
+    let measured = measured.map(|(kind, name)| {
+        group(
+            Shape::new(kind, one),
+            &[(name, SPOILS, backup::beside_writers)],
+        )
+    });
+    groups.extend(measured.into_iter().chain([receiver]).map(|group| Group {
+        alone: true,
+        ..group
+    }));
     groups
 }
 
@@ -262,11 +461,18 @@ fn switchovers(version: Version) -> Vec<Group> {
     let all: [(&str, bool, Body); 5] = [
         ("switchover::two_at_once", KEEPS, switchover::two_at_once),
         ("switchover::killed", KEEPS, switchover::killed),
-        ("switchover::events_and_services", KEEPS, switchover::events_and_services),
+        (
+            "switchover::events_and_services",
+            KEEPS,
+            switchover::events_and_services,
+        ),
         ("switchover::fifty_times", KEEPS, switchover::fifty_times),
         ("switchover::compared", SPOILS, switchover::compared),
     ];
-    let two = Shape { members: 2, ..Shape::new(Kind::Replication, version) };
+    let two = Shape {
+        members: 2,
+        ..Shape::new(Kind::Replication, version)
+    };
     let replication = Shape::new(Kind::Replication, version);
     let off = group(
         replication.clone(),
@@ -281,30 +487,73 @@ fn switchovers(version: Version) -> Vec<Group> {
     );
     let copied = group(
         replication.clone(),
-        &[("replica::diverged", KEEPS, replica::diverged), ("replica::lost_volume", SPOILS, replica::lost_volume)],
+        &[
+            ("replica::diverged", KEEPS, replica::diverged),
+            ("replica::lost_volume", SPOILS, replica::lost_volume),
+        ],
     );
     vec![
         group(
             replication.clone(),
             &[
-                ("switchover::busy_primary", KEEPS, switchover_habits::busy_primary),
-                ("switchover::other_replicas", SPOILS, switchover_habits::other_replicas),
+                (
+                    "switchover::busy_primary",
+                    KEEPS,
+                    switchover_habits::busy_primary,
+                ),
+                (
+                    "switchover::other_replicas",
+                    SPOILS,
+                    switchover_habits::other_replicas,
+                ),
             ],
         ),
-        group(replication.clone(), &[("switchover::labels_and_semi_sync", SPOILS, switchover_habits::labels_and_semi_sync)]),
-        group(replication.clone(), &[("switchover::rebuilt_primary", SPOILS, switchover_habits::rebuilt_primary)]),
+        group(
+            replication.clone(),
+            &[(
+                "switchover::labels_and_semi_sync",
+                SPOILS,
+                switchover_habits::labels_and_semi_sync,
+            )],
+        ),
+        group(
+            replication.clone(),
+            &[(
+                "switchover::rebuilt_primary",
+                SPOILS,
+                switchover_habits::rebuilt_primary,
+            )],
+        ),
         group(replication, &all),
         group(two, &[("failover::of_two", KEEPS, failover::of_two)]),
         group(Shape::operator(Kind::Replication, version), &all[3..]),
         Group { alone: true, ..off },
-        Group { alone: true, ..copied },
-        group(Shape::new(Kind::Galera, version), &[("switchover::drained", KEEPS, switchover::drained)]),
+        Group {
+            alone: true,
+            ..copied
+        },
+        group(
+            Shape::new(Kind::Galera, version),
+            &[("switchover::drained", KEEPS, switchover::drained)],
+        ),
         group(
             Shape::operator(Kind::Replication, version),
             &[
-                ("replica::follows_the_wrong_server", KEEPS, replica::follows_the_wrong_server),
-                ("replica::holds_a_switchover_up", KEEPS, replica::holds_a_switchover_up),
-                ("replica::holds_an_update_up", KEEPS, replica::holds_an_update_up),
+                (
+                    "replica::follows_the_wrong_server",
+                    KEEPS,
+                    replica::follows_the_wrong_server,
+                ),
+                (
+                    "replica::holds_a_switchover_up",
+                    KEEPS,
+                    replica::holds_a_switchover_up,
+                ),
+                (
+                    "replica::holds_an_update_up",
+                    KEEPS,
+                    replica::holds_an_update_up,
+                ),
             ],
         ),
     ]
@@ -312,7 +561,11 @@ fn switchovers(version: Version) -> Vec<Group> {
 
 /// Left-over volumes, and volumes that grow.
 fn volume_groups(one: Version, other: Version) -> Vec<Group> {
-    let grows = Shape { storage_class: "bed-xfs-grow", size: "768Mi", ..Shape::new(Kind::Galera, other) };
+    let grows = Shape {
+        storage_class: "bed-xfs-grow",
+        size: "768Mi",
+        ..Shape::new(Kind::Galera, other)
+    };
     vec![
         group(
             Shape::new(Kind::Galera, one),
@@ -322,26 +575,53 @@ fn volume_groups(one: Version, other: Version) -> Vec<Group> {
                 ("volumes::unfinished", KEEPS, volumes::unfinished),
             ],
         ),
-        group(grows, &[("volumes::expanded", KEEPS, volumes::expanded), ("volumes::resumed", SPOILS, volumes::resumed)]),
+        group(
+            grows,
+            &[
+                ("volumes::expanded", KEEPS, volumes::expanded),
+                ("volumes::resumed", SPOILS, volumes::resumed),
+            ],
+        ),
     ]
 }
 
 /// Rebuilds: each fault on one shape, and the usual ones on all.
 fn rebuilds(one: Version, other: Version) -> Vec<Group> {
-    let green = |version| Shape::plain(Plain { readiness: Readiness::Answers, ..Plain::default() }, Kind::Galera, version);
+    let green = |version| {
+        Shape::plain(
+            Plain {
+                readiness: Readiness::Answers,
+                ..Plain::default()
+            },
+            Kind::Galera,
+            version,
+        )
+    };
     let usual: [(&str, bool, Body); 3] = [
         ("rebuild::live_member", KEEPS, rebuild::live_member),
         ("rebuild::zombie", KEEPS, rebuild::zombie),
         ("rebuild::crash_loop", KEEPS, rebuild::crash_loop),
     ];
     let rare: [(&str, bool, Body); 4] = [
-        ("rebuild::killed_and_resumed", KEEPS, rebuild::killed_and_resumed),
-        ("rebuild::split_brain_loser", KEEPS, rebuild::split_brain_loser),
+        (
+            "rebuild::killed_and_resumed",
+            KEEPS,
+            rebuild::killed_and_resumed,
+        ),
+        (
+            "rebuild::split_brain_loser",
+            KEEPS,
+            rebuild::split_brain_loser,
+        ),
         ("rebuild::limbo", KEEPS, rebuild::limbo),
         ("rebuild::last_copy", SPOILS, rebuild::last_copy),
     ];
     let lost = [("rebuild::lost_volume", SPOILS, rebuild::lost_volume as Body)];
-    let out_of_service = [("rebuild::node_out_of_service", SPOILS, rebuild::node_out_of_service as Body)];
+    let out_of_service = [(
+        "rebuild::node_out_of_service",
+        SPOILS,
+        rebuild::node_out_of_service as Body,
+    )];
     vec![
         group(green(one), &usual),
         group(green(other), &usual),
@@ -349,9 +629,18 @@ fn rebuilds(one: Version, other: Version) -> Vec<Group> {
         group(Shape::bitnami(other), &usual[1..2]),
         group(Shape::new(Kind::Galera, one), &rare),
         group(Shape::new(Kind::Galera, other), &rare),
-        Group { alone: true, ..group(Shape::new(Kind::Galera, one), &lost) },
-        Group { alone: true, ..group(Shape::bitnami(other), &lost) },
-        Group { alone: true, ..group(Shape::new(Kind::Galera, other), &out_of_service) },
+        Group {
+            alone: true,
+            ..group(Shape::new(Kind::Galera, one), &lost)
+        },
+        Group {
+            alone: true,
+            ..group(Shape::bitnami(other), &lost)
+        },
+        Group {
+            alone: true,
+            ..group(Shape::new(Kind::Galera, other), &out_of_service)
+        },
     ]
 }
 
@@ -362,22 +651,45 @@ fn scales(one: Version, other: Version) -> Vec<Group> {
         ("scale::stale_volumes", KEEPS, scale::stale_volumes),
         ("scale::half_left_over", KEEPS, apart::half_left_over),
     ];
-    let rare: [(&str, bool, Body); 2] =
-        [("scale::when_scaled_delete", KEEPS, scale::when_scaled_delete), ("scale::killed", KEEPS, scale::killed)];
+    let rare: [(&str, bool, Body); 2] = [
+        (
+            "scale::when_scaled_delete",
+            KEEPS,
+            scale::when_scaled_delete,
+        ),
+        ("scale::killed", KEEPS, scale::killed),
+    ];
     let replication: [(&str, bool, Body); 5] = [
         ("scale::new_replica", KEEPS, scale::new_replica),
         ("scale::former_primary", KEEPS, scale::former_primary),
-        ("scale::replicas_come_and_go", KEEPS, scale::replicas_come_and_go),
+        (
+            "scale::replicas_come_and_go",
+            KEEPS,
+            scale::replicas_come_and_go,
+        ),
         ("scale::seeding_killed", KEEPS, scale::seeding_killed),
-        ("permissions::new_replica_of_the_page", SPOILS, permissions::new_replica_of_the_page),
+        (
+            "permissions::new_replica_of_the_page",
+            SPOILS,
+            permissions::new_replica_of_the_page,
+        ),
     ];
     let groups = [
         group(Shape::new(Kind::Galera, one), &[&usual[..], &rare].concat()),
         group(Shape::bitnami(other), &[&usual[..1], &rare[..1]].concat()),
         group(Shape::new(Kind::Replication, one), &replication),
-        group(Shape::operator(Kind::Replication, one), &[("scale::operated", SPOILS, scale::operated)]),
+        group(
+            Shape::operator(Kind::Replication, one),
+            &[("scale::operated", SPOILS, scale::operated)],
+        ),
     ];
-    groups.into_iter().map(|group| Group { alone: true, ..group }).collect()
+    groups
+        .into_iter()
+        .map(|group| Group {
+            alone: true,
+            ..group
+        })
+        .collect()
 }
 
 /// What takes minutes of waiting, and is the same on every version; and the other sources.
@@ -388,27 +700,54 @@ fn others(version: Version) -> Vec<Group> {
         group(
             plain.clone(),
             &[
-                ("grastate::killed_plugin", KEEPS, grastate::helpers::killed_plugin),
-                ("grastate::simultaneous_stop", SPOILS, grastate::outage::simultaneous_stop),
+                (
+                    "grastate::killed_plugin",
+                    KEEPS,
+                    grastate::helpers::killed_plugin,
+                ),
+                (
+                    "grastate::simultaneous_stop",
+                    SPOILS,
+                    grastate::outage::simultaneous_stop,
+                ),
             ],
         ),
         group(
-            Shape::plain(Plain { start: Start::Plain, ..Plain::default() }, Kind::Galera, version),
+            Shape::plain(
+                Plain {
+                    start: Start::Plain,
+                    ..Plain::default()
+                },
+                Kind::Galera,
+                version,
+            ),
             &[("grastate::crash_loop", SPOILS, grastate::outage::crash_loop)],
         ),
         group(
             bitnami.clone(),
             &[
                 ("grastate::clean_stop", KEEPS, grastate::outage::clean_stop),
-                ("grastate::foreign_history", KEEPS, grastate::volumes::foreign_history),
-                ("grastate::volume_gone", KEEPS, grastate::volumes::volume_gone),
+                (
+                    "grastate::foreign_history",
+                    KEEPS,
+                    grastate::volumes::foreign_history,
+                ),
+                (
+                    "grastate::volume_gone",
+                    KEEPS,
+                    grastate::volumes::volume_gone,
+                ),
                 ("grastate::crash", SPOILS, grastate::outage::crash),
             ],
         ),
         group(
             bitnami.clone(),
             &[
-                ("operations::stop_and_start", KEEPS, operations::stop_and_start),
+                (
+                    "operations::stop_and_start",
+                    KEEPS,
+                    operations::stop_and_start,
+                ),
                 ("recover::all_killed", KEEPS, recover::all_killed),
                 ("recover::on_hold", KEEPS, recover::held::on_hold),
             ],
@@ -416,9 +755,17 @@ fn others(version: Version) -> Vec<Group> {
         group(
             operator.clone(),
             &[
-                ("grastate::clean_stop", KEEPS, grastate::operator::clean_stop),
+                (
+                    "grastate::clean_stop",
+                    KEEPS,
+                    grastate::operator::clean_stop,
+                ),
                 ("grastate::crash", KEEPS, grastate::operator::crash),
-                ("grastate::foreign_history", SPOILS, grastate::volumes::foreign_history),
+                (
+                    "grastate::foreign_history",
+                    SPOILS,
+                    grastate::volumes::foreign_history,
+                ),
             ],
         ),
         group(
@@ -431,14 +778,41 @@ fn others(version: Version) -> Vec<Group> {
                 ("rebuild::live_member", KEEPS, rebuild::live_member),
             ],
         ),
-        group(operator.clone(), &[("grastate::volume_gone", SPOILS, grastate::volumes::volume_gone)]),
+        group(
+            operator.clone(),
+            &[(
+                "grastate::volume_gone",
+                SPOILS,
+                grastate::volumes::volume_gone,
+            )],
+        ),
     ];
     for shape in [bitnami.clone(), operator.clone()] {
-        groups.push(group(shape.clone(), &[("grastate::simultaneous_stop", SPOILS, grastate::outage::simultaneous_stop)]));
-        groups.push(group(shape.clone(), &[("grastate::half_copy", SPOILS, grastate::outage::half_copy)]));
-        groups.push(group(shape, &[("grastate::crash_loop", SPOILS, grastate::outage::crash_loop)]));
+        groups.push(group(
+            shape.clone(),
+            &[(
+                "grastate::simultaneous_stop",
+                SPOILS,
+                grastate::outage::simultaneous_stop,
+            )],
+        ));
+        groups.push(group(
+            shape.clone(),
+            &[("grastate::half_copy", SPOILS, grastate::outage::half_copy)],
+        ));
+        groups.push(group(
+            shape,
+            &[("grastate::crash_loop", SPOILS, grastate::outage::crash_loop)],
+        ));
     }
-    let lost = [("grastate::lost_node", SPOILS, grastate::volumes::lost_node as Body)];
-    groups.extend([plain, bitnami, operator].map(|shape| Group { alone: true, ..group(shape, &lost) }));
+    let lost = [(
+        "grastate::lost_node",
+        SPOILS,
+        grastate::volumes::lost_node as Body,
+    )];
+    groups.extend([plain, bitnami, operator].map(|shape| Group {
+        alone: true,
+        ..group(shape, &lost)
+    }));
     groups
 }

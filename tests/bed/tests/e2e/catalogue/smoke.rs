@@ -26,7 +26,11 @@ pub(super) fn groups() -> Vec<Group> {
             Shape::new(Kind::Galera, V11_8),
             &[
                 ("status::healthy_galera", KEEPS, status::healthy),
-                ("sql::right_server_of_galera", KEEPS, sql::right_server_of_galera),
+                (
+                    "sql::right_server_of_galera",
+                    KEEPS,
+                    sql::right_server_of_galera,
+                ),
                 ("status::member_killed", KEEPS, galera::member_killed),
                 ("backup::there_and_back", KEEPS, backup::there_and_back),
                 ("contents::unusual", KEEPS, contents::unusual),
@@ -39,22 +43,46 @@ pub(super) fn groups() -> Vec<Group> {
             // The second one plays nearly every command.
             &[
                 ("status::healthy", KEEPS, status::healthy),
-                ("permissions::roles_of_the_page", SPOILS, permissions::roles_of_the_page),
+                (
+                    "permissions::roles_of_the_page",
+                    SPOILS,
+                    permissions::roles_of_the_page,
+                ),
             ],
         ),
         group(
             Shape::new(Kind::Replication, V10_11),
             &[
                 ("status::healthy_replication", KEEPS, status::healthy),
-                ("sql::right_server_of_replication", KEEPS, sql::right_server_of_replication),
-                ("status::two_writable_servers", KEEPS, replication::two_writable_servers),
+                (
+                    "sql::right_server_of_replication",
+                    KEEPS,
+                    sql::right_server_of_replication,
+                ),
+                (
+                    "status::two_writable_servers",
+                    KEEPS,
+                    replication::two_writable_servers,
+                ),
                 ("scale::new_replica", KEEPS, scale::new_replica),
                 ("switchover::in_turn", KEEPS, switchover::in_turn),
                 ("failover::hung", KEEPS, failover::hung),
                 ("replica::diverged", KEEPS, replica::diverged),
-                ("backup::there_and_back::replication", KEEPS, backup::there_and_back),
-                ("backup::to_a_second::replication", KEEPS, backup::to_a_second),
-                ("upgrade::primary_elsewhere::replication", SPOILS, upgrade::primary_elsewhere),
+                (
+                    "backup::there_and_back::replication",
+                    KEEPS,
+                    backup::there_and_back,
+                ),
+                (
+                    "backup::to_a_second::replication",
+                    KEEPS,
+                    backup::to_a_second,
+                ),
+                (
+                    "upgrade::primary_elsewhere::replication",
+                    SPOILS,
+                    upgrade::primary_elsewhere,
+                ),
             ],
         ),
         group(
@@ -62,20 +90,35 @@ pub(super) fn groups() -> Vec<Group> {
             &[
                 ("status::healthy", KEEPS, status::healthy),
                 ("status::member_killed", KEEPS, galera::member_killed),
-                ("operations::stop_and_start", SPOILS, operations::stop_and_start),
+                (
+                    "operations::stop_and_start",
+                    SPOILS,
+                    operations::stop_and_start,
+                ),
             ],
         ),
-        group(Shape::new(Kind::Galera, V10_11), &[("grastate::crash", SPOILS, grastate::outage::crash)]),
+        group(
+            Shape::new(Kind::Galera, V10_11),
+            &[("grastate::crash", SPOILS, grastate::outage::crash)],
+        ),
         group(
             Shape::operator(Kind::Replication, V11_8),
             &[
                 ("status::healthy", KEEPS, status::healthy),
                 ("switchover::in_turn", KEEPS, switchover::in_turn),
-                ("status::three_opinions_of_the_primary", SPOILS, operator::three_opinions_of_the_primary),
+                (
+                    "status::three_opinions_of_the_primary",
+                    SPOILS,
+                    operator::three_opinions_of_the_primary,
+                ),
             ],
         ),
         group(
-            Shape { storage_class: "bed-ext4", size: "512Mi", ..Shape::new(Kind::Single, V11_8) },
+            Shape {
+                storage_class: "bed-ext4",
+                size: "512Mi",
+                ..Shape::new(Kind::Single, V11_8)
+            },
             &[
                 ("status::healthy_single", KEEPS, status::healthy),
                 ("status::many_connections", KEEPS, single::many_connections),
@@ -88,8 +131,14 @@ pub(super) fn groups() -> Vec<Group> {
     groups.push(mix_group(10, V11_8));
     let nodes = group(
         Shape::new(Kind::Galera, V11_8),
-        &[("status::dead_node", KEEPS, nodes::dead_node), ("status::api_server_down", SPOILS, nodes::api_server_down)],
+        &[
+            ("status::dead_node", KEEPS, nodes::dead_node),
+            ("status::api_server_down", SPOILS, nodes::api_server_down),
+        ],
     );
-    groups.push(Group { alone: true, ..nodes });
+    groups.push(Group {
+        alone: true,
+        ..nodes
+    });
     groups
 }

@@ -28,12 +28,33 @@ pub struct Grastate {
 
 /// Runs `galera grastate … -o json`.
 pub fn run(stage: &Stage, more: &[&str]) -> Result<Grastate> {
-    let args = [&["galera", "grastate", "db", "-n", &stage.cluster.namespace, "--pod-timeout=15s", "-o", "json"], more].concat();
+    let args = [
+        &[
+            "galera",
+            "grastate",
+            "db",
+            "-n",
+            &stage.cluster.namespace,
+            "--pod-timeout=15s",
+            "-o",
+            "json",
+        ],
+        more,
+    ]
+    .concat();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
     let exit = ended.code.context("ended by a signal")?;
-    let document = serde_json::from_str(&ended.stdout)
-        .with_context(|| format!("exit {exit} and no document: {}{}", ended.stdout, ended.stderr))?;
-    Ok(Grastate { exit, document, ended })
+    let document = serde_json::from_str(&ended.stdout).with_context(|| {
+        format!(
+            "exit {exit} and no document: {}{}",
+            ended.stdout, ended.stderr
+        )
+    })?;
+    Ok(Grastate {
+        exit,
+        document,
+        ended,
+    })
 }
 
 impl Grastate {
@@ -49,58 +70,93 @@ impl Grastate {
     pub fn member(&self, ordinal: u32) -> Result<&Value> {
         let name = format!("db-{ordinal}");
         let mut members = self.document["members"].as_array().into_iter().flatten();
-        members.find(|member| member["name"] == name.as_str()).with_context(|| format!("no {name}:\n{}", self.told()))
+        members
+            .find(|member| member["name"] == name.as_str())
+            .with_context(|| format!("no {name}:\n{}", self.told()))
     }
 
     /// The pod that the operator would start, if that is known without its recovery, and whether the plugin elects another one.
     pub fn of_operator(&self) -> Result<(Option<&str>, bool)> {
         let choice = &self.document["operator"];
         let differs = choice["differs"].as_bool();
-        Ok((choice["pod"].as_str(), differs.with_context(|| format!("no choice of the operator:\n{}", self.told()))?))
+        Ok((
+            choice["pod"].as_str(),
+            differs.with_context(|| format!("no choice of the operator:\n{}", self.told()))?,
+        ))
     }
 
     /// The seqno of a member, and its source.
     pub fn position(&self, ordinal: u32) -> Result<(u64, &str)> {
         let position = &self.member(ordinal)?["position"];
-        let seqno = position["seqno"].as_str().and_then(|seqno| seqno.parse().ok());
+        let seqno = position["seqno"]
+            .as_str()
+            .and_then(|seqno| seqno.parse().ok());
         let known = seqno.zip(position["from"].as_str());
         known.with_context(|| format!("db-{ordinal} has no position:\n{}", self.told()))
     }
 
     pub fn refused(&self, exit: i32, reason: &str) -> Result<()> {
-        let mut reasons = self.document["election"]["reasons"].as_array().into_iter().flatten();
+        let mut reasons = self.document["election"]["reasons"]
+            .as_array()
+            .into_iter()
+            .flatten();
         let named = reasons.any(|one| one["reason"] == reason);
-        ensure!(self.exit == exit && named, "exit {exit} for {reason} was expected:\n{}", self.told());
+        ensure!(
+            self.exit == exit && named,
+            "exit {exit} for {reason} was expected:\n{}",
+            self.told()
+        );
         Ok(())
     }
 
     /// The message about the election.
     pub fn said(&self) -> String {
-        format!("`galera grastate`: {}", self.document["election"]["message"].as_str().unwrap_or_default())
+        format!(
+            "`galera grastate`: {}",
+            self.document["election"]["message"]
+                .as_str()
+                .unwrap_or_default()
+        )
     }
 
     pub fn told(&self) -> String {
-        format!("exit {}\n{:#}\n{}", self.exit, self.document, self.ended.stderr)
+        format!(
+            "exit {}\n{:#}\n{}",
+            self.exit, self.document, self.ended.stderr
+        )
     }
 }
 
 /// No Job and no helper pod is left.
 pub fn nothing_left(stage: &Stage) -> Result<()> {
-    let left = stage.cluster.kubectl(&["get", "jobs,pods", "-l", "kubectl-mariadb/helper", "-o", "name"])?;
+    let left = stage.cluster.kubectl(&[
+        "get",
+        "jobs,pods",
+        "-l",
+        "kubectl-mariadb/helper",
+        "-o",
+        "name",
+    ])?;
     ensure!(left.trim().is_empty(), "left: {left}");
     Ok(())
 }
 
 /// Suspends mariadb-operator, so that it starts no member while files are read.
 pub fn hands_off(stage: &Stage) -> Result<()> {
-    if stage.cluster.shape.source == Source::Operator { suspend(stage) } else { Ok(()) }
+    if stage.cluster.shape.source == Source::Operator {
+        suspend(stage)
+    } else {
+        Ok(())
+    }
 }
 
 /// Stops one member after the other, also in a parallel set; db-0 is the last.
 pub fn stop_in_order(stage: &Stage) -> Result<()> {
     hands_off(stage)?;
     for count in (0..3).rev() {
-        stage.cluster.kubectl(&["scale", "statefulset/db", &format!("--replicas={count}")])?;
+        stage
+            .cluster
+            .kubectl(&["scale", "statefulset/db", &format!("--replicas={count}")])?;
         wait_until("the next member has stopped", SOON, || {
             let pods = stage.cluster.pods()?;
             ensure!(pods.len() == count, "{} pods are there", pods.len());
@@ -113,7 +169,9 @@ pub fn stop_in_order(stage: &Stage) -> Result<()> {
 /// Scales the set to 0 and deletes the pods that the controller leaves: under OrderedReady it stops at the first unready pod.
 pub fn scale_to_zero(stage: &Stage) -> Result<()> {
     hands_off(stage)?;
-    stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=0"])?;
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset/db", "--replicas=0"])?;
     let mut rounds = 0;
     wait_until("all pods are gone", SOON * 3, || {
         let pods = stage.cluster.pods()?;
@@ -122,7 +180,10 @@ pub fn scale_to_zero(stage: &Stage) -> Result<()> {
         if rounds % 40 == 0 || pods.iter().all(|pod| !pod.ready) {
             let names: Vec<&str> = pods.iter().map(|pod| pod.name.as_str()).collect();
             if !names.is_empty() {
-                stage.faults.delete_pods(&stage.cluster.namespace, &names).ok();
+                stage
+                    .faults
+                    .delete_pods(&stage.cluster.namespace, &names)
+                    .ok();
             }
         }
         ensure!(pods.is_empty(), "{} pods are there", pods.len());
@@ -133,7 +194,9 @@ pub fn scale_to_zero(stage: &Stage) -> Result<()> {
 
 /// Starts the set again. Its own start script bootstraps the member that is marked as safe, or the operator recovers the cluster.
 pub fn scale_back(stage: &Stage) -> Result<()> {
-    stage.cluster.kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset/db", "--replicas=3"])?;
     if stage.cluster.shape.source == Source::Operator {
         resume(stage)?;
     }
@@ -144,7 +207,11 @@ pub fn scale_back(stage: &Stage) -> Result<()> {
 pub fn on_volume(stage: &Stage, ordinal: u32, script: &str) -> Result<String> {
     let name = format!("trial-{ordinal}");
     let layout = stage.cluster.shape.layout();
-    let mount = if layout.datadir.starts_with("/bitnami/") { "/bitnami/mariadb" } else { layout.datadir };
+    let mount = if layout.datadir.starts_with("/bitnami/") {
+        "/bitnami/mariadb"
+    } else {
+        layout.datadir
+    };
     let script = format!("cd {}; {script}", layout.datadir);
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name},
@@ -164,6 +231,8 @@ pub fn on_volume(stage: &Stage, ordinal: u32, script: &str) -> Result<String> {
         Ok(())
     })?;
     let said = stage.cluster.kubectl(&["logs", &name])?;
-    stage.cluster.kubectl(&["delete", "pod", &name, "--wait=true"])?;
+    stage
+        .cluster
+        .kubectl(&["delete", "pod", &name, "--wait=true"])?;
     Ok(said)
 }

@@ -18,7 +18,11 @@ use super::{scale_back, stop_in_order};
 pub fn clean_stop(stage: &Stage) -> Result<()> {
     stop_in_order(stage)?;
     let seen = stopped_cleanly(stage)?;
-    ensure!(seen.of_operator()? == (Some("db-0"), false), "{}", seen.told());
+    ensure!(
+        seen.of_operator()? == (Some("db-0"), false),
+        "{}",
+        seen.told()
+    );
     scale_back(stage)?;
     has_started(stage, "db-0")?;
     stage.said("a clean stop in order", &seen.said())
@@ -43,33 +47,63 @@ pub fn crash_at_rest(stage: &Stage) -> Result<()> {
 fn recovery_keeps_to_the_data(stage: &Stage) -> Result<(Option<String>, bool)> {
     let (seen, pods) = watching(stage, || crashed(stage))?;
     for kind in ["inspect", "recover"] {
-        let all = pods.values().filter(|pod| pod["metadata"]["labels"]["kubectl-mariadb/helper"] == kind);
-        ensure!(all.count() > 0, "no pod to {kind} was seen: {:?}", pods.keys());
+        let all = pods
+            .values()
+            .filter(|pod| pod["metadata"]["labels"]["kubectl-mariadb/helper"] == kind);
+        ensure!(
+            all.count() > 0,
+            "no pod to {kind} was seen: {:?}",
+            pods.keys()
+        );
     }
     for (name, pod) in &pods {
         let spec = &pod["spec"];
         let containers = spec["containers"].as_array().context("it has containers")?;
-        ensure!(containers.len() == 1 && spec["initContainers"].is_null(), "{name}: {spec:#}");
-        ensure!(!spec.to_string().contains("serviceAccountToken"), "{name} carries a token: {spec:#}");
+        ensure!(
+            containers.len() == 1 && spec["initContainers"].is_null(),
+            "{name}: {spec:#}"
+        );
+        ensure!(
+            !spec.to_string().contains("serviceAccountToken"),
+            "{name} carries a token: {spec:#}"
+        );
         let volumes = spec["volumes"].as_array().context("it has volumes")?;
-        let config = volumes.iter().find(|volume| volume["name"] == "galera").context("it has the volume of configuration")?;
-        let mut mounts = containers[0]["volumeMounts"].as_array().into_iter().flatten();
+        let config = volumes
+            .iter()
+            .find(|volume| volume["name"] == "galera")
+            .context("it has the volume of configuration")?;
+        let mut mounts = containers[0]["volumeMounts"]
+            .as_array()
+            .into_iter()
+            .flatten();
         let written = mounts.any(|mount| mount["name"] == "galera" && mount["readOnly"] != true);
-        ensure!(!written || config["persistentVolumeClaim"]["readOnly"] == true, "{name} may write to {config}");
+        ensure!(
+            !written || config["persistentVolumeClaim"]["readOnly"] == true,
+            "{name} may write to {config}"
+        );
     }
     let (pod, differs) = seen.of_operator()?;
     Ok((pod.map(str::to_owned), differs))
 }
 
 /// Runs `work`. Returns its result, and every helper pod that existed meanwhile, by name.
-fn watching<T>(stage: &Stage, work: impl FnOnce() -> Result<T>) -> Result<(T, BTreeMap<String, Value>)> {
+fn watching<T>(
+    stage: &Stage,
+    work: impl FnOnce() -> Result<T>,
+) -> Result<(T, BTreeMap<String, Value>)> {
     let done = AtomicBool::new(false);
     thread::scope(|scope| {
         let watcher = scope.spawn(|| {
             let mut seen = BTreeMap::new();
             while !done.load(Ordering::Relaxed) {
                 for pod in helper_pods(stage).unwrap_or_default() {
-                    seen.insert(pod["metadata"]["name"].as_str().unwrap_or_default().to_owned(), pod);
+                    seen.insert(
+                        pod["metadata"]["name"]
+                            .as_str()
+                            .unwrap_or_default()
+                            .to_owned(),
+                        pod,
+                    );
                 }
                 thread::sleep(Duration::from_millis(100));
             }
@@ -85,6 +119,9 @@ fn watching<T>(stage: &Stage, work: impl FnOnce() -> Result<T>) -> Result<(T, BT
 /// The member that the operator's own recovery bootstrapped is `pod`.
 fn has_started(stage: &Stage, pod: &str) -> Result<()> {
     let recovery = stage.cluster.get("mariadb/db")?["status"]["galeraRecovery"].clone();
-    ensure!(recovery["bootstrap"]["pod"] == pod, "{pod} was predicted, and the recovery was {recovery:#}");
+    ensure!(
+        recovery["bootstrap"]["pod"] == pod,
+        "{pod} was predicted, and the recovery was {recovery:#}"
+    );
     Ok(())
 }

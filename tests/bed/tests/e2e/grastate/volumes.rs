@@ -12,25 +12,37 @@ use super::{nothing_left, on_volume, run, scale_back, stop_in_order};
 /// Row 10. The foreign directory has the highest seqno, which must not count.
 pub fn foreign_history(stage: &Stage) -> Result<()> {
     stop_in_order(stage)?;
-    let foreign =
-        "sed -i -e 's/^uuid:.*/uuid:    650ade90-e4f7-11f1-9ccc-d3c02d18f50e/' -e 's/^seqno:.*/seqno:   900000/' grastate.dat";
+    let foreign = "sed -i -e 's/^uuid:.*/uuid:    650ade90-e4f7-11f1-9ccc-d3c02d18f50e/' -e 's/^seqno:.*/seqno:   900000/' grastate.dat";
     on_volume(stage, 2, foreign)?;
     let seen = run(stage, &["--yes"])?;
     seen.refused(5, "Histories")?;
-    let message = seen.document["election"]["message"].as_str().unwrap_or_default();
+    let message = seen.document["election"]["message"]
+        .as_str()
+        .unwrap_or_default();
     ensure!(message.contains("650ade90 by db-2"), "{message}");
     if stage.cluster.shape.source == Source::Operator {
         // The operator would not read the third volume.
-        ensure!(seen.of_operator()? == (Some("db-0"), true), "{}", seen.told());
+        ensure!(
+            seen.of_operator()? == (Some("db-0"), true),
+            "{}",
+            seen.told()
+        );
     }
     nothing_left(stage)?;
     let said = seen.said();
     on_volume(stage, 2, "rm -rf ./* ./.[!.]*")?;
     let seen = run(stage, &["--yes"])?;
     // An empty directory does not prevent the election.
-    ensure!(seen.elected()? == "db-0" && seen.member(2)?["trust"] == "never", "{}", seen.told());
+    ensure!(
+        seen.elected()? == "db-0" && seen.member(2)?["trust"] == "never",
+        "{}",
+        seen.told()
+    );
     scale_back(stage)?;
-    stage.said("the volume of db-2 is of another history, with the highest seqno", &said)
+    stage.said(
+        "the volume of db-2 is of another history, with the highest seqno",
+        &said,
+    )
 }
 
 /// Row 9. The set is scaled to 0, so only the gap between the other PVCs shows that one is missing.
@@ -38,12 +50,24 @@ pub fn volume_gone(stage: &Stage) -> Result<()> {
     stop_in_order(stage)?;
     let claim = format!("{}-db-1", stage.cluster.shape.layout().claim);
     let before = stage.cluster.get(&format!("pvc/{claim}"))?;
-    stage.cluster.kubectl(&["delete", "pvc", &claim, "--wait=true"])?;
+    stage
+        .cluster
+        .kubectl(&["delete", "pvc", &claim, "--wait=true"])?;
     let seen = run(stage, &["--yes", "--recover-positions"])?;
     seen.refused(4, "Unread")?;
-    let why = seen.member(1)?["filesUnknown"]["message"].as_str().unwrap_or_default();
-    ensure!(why.contains(&format!("there is no PVC {claim}")), "{}", seen.told());
-    ensure!(seen.position(0)?.1 == "grastate" && seen.position(2)?.1 == "grastate", "{}", seen.told());
+    let why = seen.member(1)?["filesUnknown"]["message"]
+        .as_str()
+        .unwrap_or_default();
+    ensure!(
+        why.contains(&format!("there is no PVC {claim}")),
+        "{}",
+        seen.told()
+    );
+    ensure!(
+        seen.position(0)?.1 == "grastate" && seen.position(2)?.1 == "grastate",
+        "{}",
+        seen.told()
+    );
     nothing_left(stage)?;
     stage.cluster.apply(&[on_its_node(&before)?])?;
     scale_back(stage)?;
@@ -59,10 +83,26 @@ pub fn lost_node(stage: &Stage) -> Result<()> {
     is_ready(stage, &node, "Unknown")?;
     let seen = run(stage, &["--yes", "--recover-positions"])?;
     seen.refused(4, "Unread")?;
-    let why = seen.member(1)?["filesUnknown"]["message"].as_str().unwrap_or_default();
-    ensure!(why == format!("the volume of {claim} is on node {node}, which does not respond"), "{}", seen.told());
-    ensure!(seen.document["helpers"].as_array().is_some_and(|helpers| helpers.len() == 2), "{}", seen.told());
-    ensure!(seen.position(0)?.1 == "grastate" && seen.position(2)?.1 == "grastate", "{}", seen.told());
+    let why = seen.member(1)?["filesUnknown"]["message"]
+        .as_str()
+        .unwrap_or_default();
+    ensure!(
+        why == format!("the volume of {claim} is on node {node}, which does not respond"),
+        "{}",
+        seen.told()
+    );
+    ensure!(
+        seen.document["helpers"]
+            .as_array()
+            .is_some_and(|helpers| helpers.len() == 2),
+        "{}",
+        seen.told()
+    );
+    ensure!(
+        seen.position(0)?.1 == "grastate" && seen.position(2)?.1 == "grastate",
+        "{}",
+        seen.told()
+    );
     nothing_left(stage)?;
     let said = seen.said();
     off.heal()?;
@@ -70,7 +110,10 @@ pub fn lost_node(stage: &Stage) -> Result<()> {
     let seen = run(stage, &["--yes"])?;
     ensure!(seen.elected()? == "db-0", "{}", seen.told());
     nothing_left(stage)?;
-    stage.said("the node of db-1 is dead, with the disk of its volume", &said)
+    stage.said(
+        "the node of db-1 is dead, with the disk of its volume",
+        &said,
+    )
 }
 
 fn is_ready(stage: &Stage, node: &str, wanted: &str) -> Result<()> {
@@ -88,9 +131,15 @@ fn is_ready(stage: &Stage, node: &str, wanted: &str) -> Result<()> {
 fn on_its_node(before: &Value) -> Result<Value> {
     const NODE: &str = "volume.kubernetes.io/selected-node";
     let metadata = &before["metadata"];
-    let node = metadata["annotations"][NODE].as_str().context("its node was chosen by the scheduler")?;
+    let node = metadata["annotations"][NODE]
+        .as_str()
+        .context("its node was chosen by the scheduler")?;
     let mut spec = before["spec"].clone();
-    spec.as_object_mut().context("a claim has a spec")?.remove("volumeName");
+    spec.as_object_mut()
+        .context("a claim has a spec")?
+        .remove("volumeName");
     let metadata = json!({"name": metadata["name"], "labels": metadata["labels"], "annotations": {NODE: node}});
-    Ok(json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}))
+    Ok(
+        json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}),
+    )
 }

@@ -24,14 +24,37 @@ use super::{holds_what_the_majority_wrote, is_whole, run};
 
 /// The highest number of pods that one of the client Services leads to.
 fn led_to(stage: &Stage) -> Result<usize> {
-    let services: Value = serde_json::from_str(&stage.cluster.kubectl(&["get", "services", "-o", "json"])?)?;
+    let services: Value =
+        serde_json::from_str(&stage.cluster.kubectl(&["get", "services", "-o", "json"])?)?;
     let mut most = 0;
-    for service in services["items"].as_array().into_iter().flatten().filter(|service| service["spec"]["clusterIP"] != "None") {
-        let name = service["metadata"]["name"].as_str().context("a Service has a name")?;
+    for service in services["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|service| service["spec"]["clusterIP"] != "None")
+    {
+        let name = service["metadata"]["name"]
+            .as_str()
+            .context("a Service has a name")?;
         // A Service that selects nothing may have no Endpoints.
-        let text = stage.cluster.kubectl(&["get", "endpoints", name, "-o", "json", "--ignore-not-found"])?;
-        let endpoints: Value = if text.trim().is_empty() { Value::Null } else { serde_json::from_str(&text)? };
-        most = most.max(endpoints["subsets"][0]["addresses"].as_array().map_or(0, Vec::len));
+        let text = stage.cluster.kubectl(&[
+            "get",
+            "endpoints",
+            name,
+            "-o",
+            "json",
+            "--ignore-not-found",
+        ])?;
+        let endpoints: Value = if text.trim().is_empty() {
+            Value::Null
+        } else {
+            serde_json::from_str(&text)?
+        };
+        most = most.max(
+            endpoints["subsets"][0]["addresses"]
+                .as_array()
+                .map_or(0, Vec::len),
+        );
     }
     Ok(most)
 }
@@ -61,8 +84,15 @@ pub fn on_hold(stage: &Stage) -> Result<()> {
         ensure!(led == 3, "to {led}");
         Ok(())
     })?;
-    let did = format!("stopped after {held} with one member and no client led to it; whole after `operation resume`");
-    record(stage, "all killed; `galera recover --hold-traffic`", &did, &seen)
+    let did = format!(
+        "stopped after {held} with one member and no client led to it; whole after `operation resume`"
+    );
+    record(
+        stage,
+        "all killed; `galera recover --hold-traffic`",
+        &did,
+        &seen,
+    )
 }
 
 /// Row 11: the majority dies, and a user makes the member primary that is behind. The others crash meanwhile: the group rejects them at
@@ -78,10 +108,17 @@ pub fn wrong_one_bootstrapped(stage: &Stage) -> Result<()> {
     })?;
     let refused = run(stage, &RECOVER)?;
     refused.refused("MDB256")?;
-    ensure!(refused.told().contains("--replicas=0"), "it does not say to stop them:\n{}", refused.told());
+    ensure!(
+        refused.told().contains("--replicas=0"),
+        "it does not say to stop them:\n{}",
+        refused.told()
+    );
     scale_to_zero(stage)?;
     let took = without_the_wrong_one(stage, &history)?;
-    let said = seen.findings().find(|finding| finding["code"] == "MDB256").map(|finding| finding["summary"].to_string());
+    let said = seen
+        .findings()
+        .find(|finding| finding["code"] == "MDB256")
+        .map(|finding| finding["summary"].to_string());
     stage.record(Record {
         fault: "one member cut off; the majority writes on, then dies, and somebody runs `pc.bootstrap` on that one".to_owned(),
         did: format!(
@@ -98,15 +135,22 @@ pub fn wrong_one_bootstrapped(stage: &Stage) -> Result<()> {
 pub fn wrong_one_killed(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     wrong_one(stage)?;
-    stage.cluster.sql(2, "INSERT INTO trial.of_the_wrong_one VALUES (1)")?;
+    stage
+        .cluster
+        .sql(2, "INSERT INTO trial.of_the_wrong_one VALUES (1)")?;
     // A frozen server does not receive the signal to stop: it is killed when its grace period is over.
     let frozen = stage.faults.pause(&stage.cluster.pod(2)?, "mariadbd")?;
     scale_to_zero(stage)?;
     frozen.heal()?;
     let took = without_the_wrong_one(stage, &history)?;
     for ordinal in 0..3 {
-        let rows = stage.cluster.sql(ordinal, "SELECT COUNT(*) FROM trial.of_the_wrong_one")?;
-        ensure!(rows.trim() == "0", "db-{ordinal} holds a row of the component that was given up");
+        let rows = stage
+            .cluster
+            .sql(ordinal, "SELECT COUNT(*) FROM trial.of_the_wrong_one")?;
+        ensure!(
+            rows.trim() == "0",
+            "db-{ordinal} holds a row of the component that was given up"
+        );
     }
     stage.record(Record {
         fault: "one member cut off; the majority dies, somebody runs `pc.bootstrap` on that one, clients write there, and it is killed".to_owned(),
@@ -120,7 +164,10 @@ pub fn wrong_one_killed(stage: &Stage) -> Result<()> {
 
 /// The majority writes on without db-2, and crashes; db-2 is primary alone.
 fn wrong_one(stage: &Stage) -> Result<()> {
-    stage.cluster.sql(0, "CREATE OR REPLACE TABLE trial.of_the_wrong_one (id INT PRIMARY KEY)")?;
+    stage.cluster.sql(
+        0,
+        "CREATE OR REPLACE TABLE trial.of_the_wrong_one (id INT PRIMARY KEY)",
+    )?;
     let (seqnos, cut) = outage::leave_behind(stage)?;
     outage::kill(stage, &[0, 1])?;
     cut.into_iter().try_for_each(Lasting::heal)?;
@@ -129,9 +176,17 @@ fn wrong_one(stage: &Stage) -> Result<()> {
     // both others have just begun to wait for their next start.
     let mut since: Option<Instant> = None;
     wait_until("the wrong one is Primary, alone", SOON * 7, || {
-        let waits =
-            |ordinal| stage.cluster.pod(ordinal).map(|pod| pod.restarts > 2 && pod.container.contains("CrashLoopBackOff"));
-        since = if waits(0)? && waits(1)? { since.or_else(|| Some(Instant::now())) } else { None };
+        let waits = |ordinal| {
+            stage
+                .cluster
+                .pod(ordinal)
+                .map(|pod| pod.restarts > 2 && pod.container.contains("CrashLoopBackOff"))
+        };
+        since = if waits(0)? && waits(1)? {
+            since.or_else(|| Some(Instant::now()))
+        } else {
+            None
+        };
         let for_now = since.is_some_and(|since| since.elapsed() < Duration::from_secs(20));
         ensure!(for_now, "one of them tries, or has waited for long");
         let alone = |wsrep: &Wsrep| wsrep.status == "Primary" && wsrep.size == 1;
@@ -150,8 +205,16 @@ fn wrong_one(stage: &Stage) -> Result<()> {
 fn without_the_wrong_one(stage: &Stage, history: &str) -> Result<Duration> {
     let recovered = from_zero(stage)?;
     is_whole(stage, history)?;
-    let told = recovered.told().split_whitespace().collect::<Vec<_>>().join(" ");
-    ensure!(told.contains("ended alone in a primary component, behind"), "{}", recovered.told());
+    let told = recovered
+        .told()
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    ensure!(
+        told.contains("ended alone in a primary component, behind"),
+        "{}",
+        recovered.told()
+    );
     holds_what_the_majority_wrote(stage, &recovered)?;
     Ok(recovered.took)
 }
@@ -162,14 +225,19 @@ pub fn scaled_to_zero(stage: &Stage) -> Result<()> {
         scale_to_zero(stage)?;
         from_zero(stage)
     })?;
-    let did = "named the number to give; with `--replicas 3` read, elected, founded and joined as ever";
+    let did =
+        "named the number to give; with `--replicas 3` read, elected, founded and joined as ever";
     record(stage, "all killed, and the set is scaled to 0", did, &seen)
 }
 
 fn from_zero(stage: &Stage) -> Result<super::Recover> {
     let refused = run(stage, &RECOVER)?;
     refused.refused("MDB101")?;
-    ensure!(refused.told().contains("galera recover db --replicas 3"), "it does not say the way on:\n{}", refused.told());
+    ensure!(
+        refused.told().contains("galera recover db --replicas 3"),
+        "it does not say the way on:\n{}",
+        refused.told()
+    );
     let recovered = run(stage, &[&RECOVER[..], &["--replicas", "3"]].concat())?;
     recovered.ended(0, "done")?;
     Ok(recovered)
@@ -181,17 +249,30 @@ pub fn scaled_and_back(stage: &Stage) -> Result<()> {
     let seen = outage_under_load(stage, || {
         // Helper pods have to start before anything is written, which takes some seconds.
         let elected = |_: &Value, _: &[String]| {
-            let journal = stage.cluster.get("configmap/kubectl-mariadb.db").map(|journal| journal["data"]["current"].to_string());
-            journal.is_ok_and(|journal| journal.replace('\\', "").contains("\"safeToBootstrap\":true"))
+            let journal = stage
+                .cluster
+                .get("configmap/kubectl-mariadb.db")
+                .map(|journal| journal["data"]["current"].to_string());
+            journal.is_ok_and(|journal| {
+                journal
+                    .replace('\\', "")
+                    .contains("\"safeToBootstrap\":true")
+            })
         };
         let args = [&RECOVER[..], &["db", "--pod-timeout=15s"]].concat();
         crate::operations::kill_when(stage, &args, elected)?;
-        ensure!(bootstrap_node(&pods(stage)?).is_none(), "it was not killed in time");
+        ensure!(
+            bootstrap_node(&pods(stage)?).is_none(),
+            "it was not killed in time"
+        );
         scaled(stage, 3)?;
         // The StatefulSet creates no further pod while the first is not ready.
         wait_until("db-0 has tried to start", SOON * 3, || {
             let tried = stage.cluster.pod(0)?;
-            ensure!(tried.restarts > 0 || tried.container.contains("running"), "{tried:?}");
+            ensure!(
+                tried.restarts > 0 || tried.container.contains("running"),
+                "{tried:?}"
+            );
             Ok(())
         })?;
         thread::sleep(Duration::from_secs(20));
@@ -201,5 +282,10 @@ pub fn scaled_and_back(stage: &Stage) -> Result<()> {
         Ok(resumed)
     })?;
     let did = "read and elected anew; whole, with the history it had";
-    record(stage, "all killed; the plugin dies after the election, the set is scaled up, and down again", did, &seen)
+    record(
+        stage,
+        "all killed; the plugin dies after the election, the set is scaled up, and down again",
+        did,
+        &seen,
+    )
 }

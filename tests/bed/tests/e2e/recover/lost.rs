@@ -23,17 +23,27 @@ use super::{is_whole, run};
 pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
     let (cluster, history) = (&stage.cluster, stage.wsrep(0)?.state_uuid);
     let datadir = cluster.shape.layout().datadir;
-    cluster.sql(0, &format!("CREATE TABLE {DATABASE}.wide (id INT PRIMARY KEY, t VARCHAR(200))"))?;
+    cluster.sql(
+        0,
+        &format!("CREATE TABLE {DATABASE}.wide (id INT PRIMARY KEY, t VARCHAR(200))"),
+    )?;
     let rows = 400_000;
     cluster.sql(0, &format!("INSERT INTO {DATABASE}.wide SELECT seq, REPEAT('x', 150) FROM {DATABASE}.seq_1_to_{rows}"))?;
     let mut client = cluster.connect_writer(&cluster.pod(0)?)?;
     // Computing the column takes far longer than it takes to kill the servers.
-    let change = format!("ALTER TABLE {DATABASE}.wide ADD COLUMN sum CHAR(32) AS (MD5(REPEAT(t, 300))) STORED, ALGORITHM=COPY");
+    let change = format!(
+        "ALTER TABLE {DATABASE}.wide ADD COLUMN sum CHAR(32) AS (MD5(REPEAT(t, 300))) STORED, ALGORITHM=COPY"
+    );
     let changing = thread::spawn(move || client.query_drop(change));
     wait_until("all members change the table", SOON, || {
         for ordinal in 0..3 {
-            let state = cluster.exec(ordinal, &format!("cat {datadir}/grastate.dat"), "")?.stdout;
-            ensure!(state.contains("00000000-0000-0000-0000-000000000000"), "db-{ordinal}: {state}");
+            let state = cluster
+                .exec(ordinal, &format!("cat {datadir}/grastate.dat"), "")?
+                .stdout;
+            ensure!(
+                state.contains("00000000-0000-0000-0000-000000000000"),
+                "db-{ordinal}: {state}"
+            );
         }
         Ok(())
     })?;
@@ -42,17 +52,32 @@ pub fn killed_in_ddl(stage: &Stage) -> Result<()> {
     let pods = cluster.pods()?;
     let _partition = stage.faults.partition(&[&pods[0], &pods[1]], &[&pods[2]])?;
     stage.faults.kill_servers(&pods)?;
-    ensure!(changing.join().is_ok_and(|changed| changed.is_err()), "the table was changed before the servers were killed");
+    ensure!(
+        changing.join().is_ok_and(|changed| changed.is_err()),
+        "the table was changed before the servers were killed"
+    );
     let recovered = run(stage, &RECOVER)?;
     recovered.ended(0, "done")?;
     is_whole(stage, &history)?;
-    let table = |ordinal| cluster.sql(ordinal, &format!("SELECT COUNT(*), MAX(id) FROM {DATABASE}.wide"));
+    let table = |ordinal| {
+        cluster.sql(
+            ordinal,
+            &format!("SELECT COUNT(*), MAX(id) FROM {DATABASE}.wide"),
+        )
+    };
     for ordinal in 0..3 {
-        ensure!(table(ordinal)? == format!("{rows}\t{rows}"), "db-{ordinal} has {}", table(ordinal)?);
+        ensure!(
+            table(ordinal)? == format!("{rows}\t{rows}"),
+            "db-{ordinal} has {}",
+            table(ordinal)?
+        );
     }
     stage.record(Record {
         fault: "all servers killed during ALTER TABLE: no state file has a state UUID".to_owned(),
-        did: format!("recovered all positions, and elected; {}", recovered.document["message"]),
+        did: format!(
+            "recovered all positions, and elected; {}",
+            recovered.document["message"]
+        ),
         took: Some(recovered.took),
         acknowledged: Some(rows),
     })
@@ -66,17 +91,34 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
     for flush in [2, 0, 2, 0] {
         let history = stage.wsrep(0)?.state_uuid;
         for ordinal in 0..3 {
-            stage.cluster.sql(ordinal, &format!("SET GLOBAL innodb_flush_log_at_trx_commit={flush}"))?;
+            stage.cluster.sql(
+                ordinal,
+                &format!("SET GLOBAL innodb_flush_log_at_trx_commit={flush}"),
+            )?;
         }
-        let writers = Writers::start(&stage.cluster, &Target::Any, 3, &stage.folder.join("acknowledged"))?;
+        let writers = Writers::start(
+            &stage.cluster,
+            &Target::Any,
+            3,
+            &stage.folder.join("acknowledged"),
+        )?;
         thread::sleep(Duration::from_secs(4));
         outage::kill(stage, &[0, 1, 2])?;
         let written = writers.stop()?;
         let recovered = run(stage, &RECOVER)?;
         recovered.ended(0, "done")?;
-        let told = recovered.ended.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        let told = recovered
+            .ended
+            .stderr
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
         let announced = "may lack up to one second of the transactions that it acknowledged";
-        ensure!(told.contains(announced), "it does not say what may be lost:\n{}", recovered.told());
+        ensure!(
+            told.contains(announced),
+            "it does not say what may be lost:\n{}",
+            recovered.told()
+        );
         is_whole(stage, &history)?;
         let (held, lost) = held_and_lost(stage, &written.acknowledged)?;
         eprintln!(
@@ -84,11 +126,21 @@ pub fn not_flushed(stage: &Stage) -> Result<()> {
             written.acknowledged.rows(),
             recovered.took.as_secs_f32()
         );
-        ensure!(flush == 0 || lost == 0, "the server alone died, and {lost} rows that the kernel had are lost");
+        ensure!(
+            flush == 0 || lost == 0,
+            "the server alone died, and {lost} rows that the kernel had are lost"
+        );
         // One of the four seconds, and the time it took to kill the servers.
-        ensure!(lost * 2 <= written.acknowledged.rows(), "{lost} of {} rows are lost", written.acknowledged.rows());
+        ensure!(
+            lost * 2 <= written.acknowledged.rows(),
+            "{lost} of {} rows are lost",
+            written.acknowledged.rows()
+        );
         oracle::check(&stage.cluster, &held)?;
-        did.push(format!("flush {flush}: {lost} of {} lost", written.acknowledged.rows()));
+        did.push(format!(
+            "flush {flush}: {lost} of {} lost",
+            written.acknowledged.rows()
+        ));
         rows += held.rows();
         took.push(recovered.took);
     }
@@ -105,11 +157,17 @@ fn held_and_lost(stage: &Stage, acknowledged: &Acknowledged) -> Result<(Acknowle
     let mut server = stage.cluster.connect(&stage.cluster.pod(0)?)?;
     let (mut held, mut lost) = (Vec::new(), 0);
     for (writer, promised) in acknowledged.0.iter().enumerate() {
-        let present: BTreeSet<u64> = server.query(format!("SELECT id FROM {DATABASE}.w{writer}"))?.into_iter().collect();
+        let present: BTreeSet<u64> = server
+            .query(format!("SELECT id FROM {DATABASE}.w{writer}"))?
+            .into_iter()
+            .collect();
         let kept: BTreeSet<u64> = promised.intersection(&present).copied().collect();
         let first_lost = promised.difference(&present).min().copied();
         let in_the_middle = first_lost.is_some_and(|first| kept.iter().any(|id| *id > first));
-        ensure!(!in_the_middle, "writer {writer} lost row {first_lost:?}, and later ones are there");
+        ensure!(
+            !in_the_middle,
+            "writer {writer} lost row {first_lost:?}, and later ones are there"
+        );
         lost += promised.len() - kept.len();
         held.push(kept);
     }
@@ -121,39 +179,84 @@ pub fn with_its_node(stage: &Stage) -> Result<()> {
     let history = stage.wsrep(0)?.state_uuid;
     let node = stage.cluster.pod(2)?.node()?.to_owned();
     let claim = format!("pvc/{}-db-2", stage.cluster.shape.layout().claim);
-    let volume = stage.cluster.get(&claim)?["spec"]["volumeName"].as_str().context("a bound claim")?.to_owned();
-    let writers = Writers::start(&stage.cluster, &Target::Any, 3, &stage.folder.join("acknowledged"))?;
+    let volume = stage.cluster.get(&claim)?["spec"]["volumeName"]
+        .as_str()
+        .context("a bound claim")?
+        .to_owned();
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Any,
+        3,
+        &stage.folder.join("acknowledged"),
+    )?;
     thread::sleep(Duration::from_secs(3));
     let off = stage.faults.power_off(&node)?;
-    stage.wait_wsrep("the others go on", &[0, 1], |wsrep| wsrep.status == "Primary" && wsrep.size == 2)?;
+    stage.wait_wsrep("the others go on", &[0, 1], |wsrep| {
+        wsrep.status == "Primary" && wsrep.size == 2
+    })?;
     outage::kill(stage, &[0, 1])?;
     let written = writers.stop()?;
     // A member that does not respond may still run, and may have more transactions.
     let silent = run(stage, &RECOVER)?;
-    ensure!([Some(4), Some(5)].contains(&silent.ended.code), "a member that does not respond may still run:\n{}", silent.told());
+    ensure!(
+        [Some(4), Some(5)].contains(&silent.ended.code),
+        "a member that does not respond may still run:\n{}",
+        silent.told()
+    );
     eprintln!("         while it is silent: {}", silent.said());
     stage.cluster.kubectl(&["delete", "node", &node])?;
     wait_until("its pod is gone with it", SOON * 3, || {
-        let there = stage.cluster.pods()?.iter().any(|pod| pod.name == "db-2" && pod.node().is_ok_and(|own| own == node));
+        let there = stage
+            .cluster
+            .pods()?
+            .iter()
+            .any(|pod| pod.name == "db-2" && pod.node().is_ok_and(|own| own == node));
         ensure!(!there, "it is there");
         Ok(())
     })?;
     let refused = run(stage, &RECOVER)?;
     let words = format!("db-2:unread:{volume}");
-    ensure!(refused.ended.code == Some(5) && refused.told().contains(&words), "{words} was to be named:\n{}", refused.told());
-    eprintln!("         {} after {:.0} s", refused.said(), refused.took.as_secs_f32());
+    ensure!(
+        refused.ended.code == Some(5) && refused.told().contains(&words),
+        "{words} was to be named:\n{}",
+        refused.told()
+    );
+    eprintln!(
+        "         {} after {:.0} s",
+        refused.said(),
+        refused.took.as_secs_f32()
+    );
     run(stage, &["operation", "abort", "-y"])?.ended(0, "aborted")?;
-    let given_up = run(stage, &["galera", "bootstrap", "db-0", "-y", &format!("--accept-data-loss={words}")])?;
-    eprintln!("         {} after {:.0} s", given_up.said(), given_up.took.as_secs_f32());
+    let given_up = run(
+        stage,
+        &[
+            "galera",
+            "bootstrap",
+            "db-0",
+            "-y",
+            &format!("--accept-data-loss={words}"),
+        ],
+    )?;
+    eprintln!(
+        "         {} after {:.0} s",
+        given_up.said(),
+        given_up.took.as_secs_f32()
+    );
     if given_up.ended.code != Some(0) {
         // The others run by now. The PVC on the lost node prevents the mark on db-2, and the plugin says what to do.
-        let advice = format!("delete the PVC {} and resume", claim.trim_start_matches("pvc/"));
+        let advice = format!(
+            "delete the PVC {} and resume",
+            claim.trim_start_matches("pvc/")
+        );
         ensure!(given_up.said().contains(&advice), "{}", given_up.told());
         stage.cluster.kubectl(&["delete", &claim, "--wait=false"])?;
         run(stage, &["operation", "resume", "-y"])?.ended(0, "done")?;
     }
     stage.cluster.wait_healthy(SOON * 3)?;
-    ensure!(stage.cluster.pod(2)?.node()? != node, "it is on the node that is off");
+    ensure!(
+        stage.cluster.pod(2)?.node()? != node,
+        "it is on the node that is off"
+    );
     is_whole(stage, &history)?;
     // Two of three members acknowledged each row, and db-0 was one of them.
     oracle::check(&stage.cluster, &written.acknowledged)?;

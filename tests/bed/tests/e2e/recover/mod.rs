@@ -29,25 +29,59 @@ struct Recover {
 
 fn run(stage: &Stage, args: &[&str]) -> Result<Recover> {
     let began = Instant::now();
-    let target: &[&str] = if args.contains(&"bootstrap") { &[] } else { &["db"] };
-    let args = [args, target, &["-n", &stage.cluster.namespace, "--pod-timeout=15s", "-o", "json"]].concat();
+    let target: &[&str] = if args.contains(&"bootstrap") {
+        &[]
+    } else {
+        &["db"]
+    };
+    let args = [
+        args,
+        target,
+        &[
+            "-n",
+            &stage.cluster.namespace,
+            "--pod-timeout=15s",
+            "-o",
+            "json",
+        ],
+    ]
+    .concat();
     let ended = stage.plugin.run_within(&args, LIMIT)?;
-    let document = serde_json::from_str(&ended.stdout)
-        .with_context(|| format!("exit {:?} and no document: {}{}", ended.code, ended.stdout, ended.stderr))?;
-    Ok(Recover { document, took: began.elapsed(), ended })
+    let document = serde_json::from_str(&ended.stdout).with_context(|| {
+        format!(
+            "exit {:?} and no document: {}{}",
+            ended.code, ended.stdout, ended.stderr
+        )
+    })?;
+    Ok(Recover {
+        document,
+        took: began.elapsed(),
+        ended,
+    })
 }
 
 impl Recover {
     fn told(&self) -> String {
-        format!("exit {:?} after {:?}\n{:#}\n{}", self.ended.code, self.took, self.document, self.ended.stderr)
+        format!(
+            "exit {:?} after {:?}\n{:#}\n{}",
+            self.ended.code, self.took, self.document, self.ended.stderr
+        )
     }
 
     fn said(&self) -> String {
-        format!("exit {}: {}", self.ended.code.unwrap_or(-1), self.document["message"].as_str().unwrap_or_default())
+        format!(
+            "exit {}: {}",
+            self.ended.code.unwrap_or(-1),
+            self.document["message"].as_str().unwrap_or_default()
+        )
     }
 
     fn ended_with(&self, exit: i32) -> Result<()> {
-        ensure!(self.ended.code == Some(exit), "exit {exit} was expected:\n{}", self.told());
+        ensure!(
+            self.ended.code == Some(exit),
+            "exit {exit} was expected:\n{}",
+            self.told()
+        );
         Ok(())
     }
 
@@ -59,17 +93,32 @@ impl Recover {
 
     /// The bootstrap node that the plan named: the document of a completed operation lists no steps.
     fn bootstrapped_from(&self, may: &[&str]) -> Result<()> {
-        let told = self.ended.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        let told = self
+            .ended
+            .stderr
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
         let bootstraps = |pod: &&str| told.contains(&format!("use {pod} as the bootstrap node"));
-        let right =
-            may.iter().any(bootstraps) && !["db-0", "db-1", "db-2"].iter().any(|pod| bootstraps(pod) && !may.contains(pod));
-        ensure!(right, "one of {may:?} was to be the bootstrap node:\n{}", self.told());
+        let right = may.iter().any(bootstraps)
+            && !["db-0", "db-1", "db-2"]
+                .iter()
+                .any(|pod| bootstraps(pod) && !may.contains(pod));
+        ensure!(
+            right,
+            "one of {may:?} was to be the bootstrap node:\n{}",
+            self.told()
+        );
         Ok(())
     }
 
     fn ended(&self, exit: i32, outcome: &str) -> Result<()> {
         let right = self.ended.code == Some(exit) && self.document["outcome"] == outcome;
-        ensure!(right, "exit {exit} and {outcome} were expected:\n{}", self.told());
+        ensure!(
+            right,
+            "exit {exit} and {outcome} were expected:\n{}",
+            self.told()
+        );
         Ok(())
     }
 }
@@ -77,8 +126,14 @@ impl Recover {
 /// Every member has the rows that db-2 did not have when all died.
 fn holds_what_the_majority_wrote(stage: &Stage, recovered: &Recover) -> Result<()> {
     for ordinal in 0..3 {
-        let rows = stage.cluster.sql(ordinal, "SELECT COUNT(*) FROM trial.ahead")?;
-        ensure!(rows.trim() == "20", "db-{ordinal} holds {rows} of 20 rows\n{}", recovered.told());
+        let rows = stage
+            .cluster
+            .sql(ordinal, "SELECT COUNT(*) FROM trial.ahead")?;
+        ensure!(
+            rows.trim() == "20",
+            "db-{ordinal} holds {rows} of 20 rows\n{}",
+            recovered.told()
+        );
     }
     Ok(())
 }
@@ -87,10 +142,21 @@ fn holds_what_the_majority_wrote(stage: &Stage, recovered: &Recover) -> Result<(
 fn is_whole(stage: &Stage, history: &str) -> Result<()> {
     stage.cluster.wait_healthy(SOON)?;
     nothing_left(stage)?;
-    let bare = stage.cluster.kubectl(&["get", "pods", "-l", "kubectl-mariadb/bootstrap", "-o", "name"])?;
+    let bare = stage.cluster.kubectl(&[
+        "get",
+        "pods",
+        "-l",
+        "kubectl-mariadb/bootstrap",
+        "-o",
+        "name",
+    ])?;
     ensure!(bare.trim().is_empty(), "left: {bare}");
     let set = stage.cluster.get("statefulset/db")?;
-    ensure!(set["spec"]["replicas"] == 3 && set["spec"]["ordinals"].is_null(), "{:#}", set["spec"]);
+    ensure!(
+        set["spec"]["replicas"] == 3 && set["spec"]["ordinals"].is_null(),
+        "{:#}",
+        set["spec"]
+    );
     let now = stage.wsrep(0)?.state_uuid;
     ensure!(now == history, "the history was {history} and is {now}");
     stage.status(&Expected::default()).map(drop)
@@ -102,11 +168,19 @@ pub fn all_killed(stage: &Stage) -> Result<()> {
     let whole = run(stage, &["galera", "recover", "-y"])?;
     whole.ended(0, "nothingToDo")?;
     // They never rest: the members have to join a cluster that is as busy as it can be.
-    let writers = Writers::steady(&stage.cluster, &Target::Any, 3, Duration::ZERO, &stage.folder.join("acknowledged"))?;
+    let writers = Writers::steady(
+        &stage.cluster,
+        &Target::Any,
+        3,
+        Duration::ZERO,
+        &stage.folder.join("acknowledged"),
+    )?;
     std::thread::sleep(Duration::from_secs(3));
     let datadir = stage.cluster.shape.layout().datadir;
     for ordinal in 0..3 {
-        stage.cluster.exec(ordinal, &format!("rm {datadir}/gvwstate.dat"), "")?;
+        stage
+            .cluster
+            .exec(ordinal, &format!("rm {datadir}/gvwstate.dat"), "")?;
     }
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     std::thread::sleep(Duration::from_secs(5));
@@ -123,7 +197,10 @@ pub fn all_killed(stage: &Stage) -> Result<()> {
     oracle::check(&stage.cluster, &written.acknowledged)?;
     stage.record(Record {
         fault: "all servers killed while writers write, no saved view left".to_owned(),
-        did: format!("stopped what crashed, read and recovered all positions, elected; {}", recovered.document["message"]),
+        did: format!(
+            "stopped what crashed, read and recovered all positions, elected; {}",
+            recovered.document["message"]
+        ),
         took: Some(recovered.took),
         acknowledged: Some(written.acknowledged.rows()),
     })
@@ -141,7 +218,10 @@ pub fn one_behind(stage: &Stage) -> Result<()> {
     holds_what_the_majority_wrote(stage, &recovered)?;
     stage.record(Record {
         fault: "one member cut off and behind, then all killed".to_owned(),
-        did: format!("did not elect the one behind; {}", recovered.document["message"]),
+        did: format!(
+            "did not elect the one behind; {}",
+            recovered.document["message"]
+        ),
         took: Some(recovered.took),
         acknowledged: None,
     })
@@ -160,7 +240,10 @@ pub fn who_lives_knows_less(stage: &Stage) -> Result<()> {
     holds_what_the_majority_wrote(stage, &recovered)?;
     stage.record(Record {
         fault: "one member cut off; the majority writes on, then dies; the cut heals".to_owned(),
-        did: format!("did not run pc.bootstrap on the one that lived; {}", recovered.document["message"]),
+        did: format!(
+            "did not run pc.bootstrap on the one that lived; {}",
+            recovered.document["message"]
+        ),
         took: Some(recovered.took),
         acknowledged: Some(20),
     })
@@ -172,15 +255,37 @@ pub fn chosen_behind(stage: &Stage) -> Result<()> {
     let seqnos = outage::die(stage)?;
     let refused = run(stage, &["galera", "bootstrap", "db-2", "-y"])?;
     let what = format!("db-0,db-1:{}-{}", seqnos[2] + 1, seqnos[0]);
-    let right = refused.ended.code == Some(5) && refused.document["code"] == "MDB732" && refused.told().contains(&what);
-    ensure!(right, "a refusal that names {what} was expected:\n{}", refused.told());
+    let right = refused.ended.code == Some(5)
+        && refused.document["code"] == "MDB732"
+        && refused.told().contains(&what);
+    ensure!(
+        right,
+        "a refusal that names {what} was expected:\n{}",
+        refused.told()
+    );
     run(stage, &["operation", "abort", "-y"])?.ended(0, "aborted")?;
-    let accepted = run(stage, &["galera", "bootstrap", "db-2", "-y", &format!("--accept-data-loss={what}")])?;
+    let accepted = run(
+        stage,
+        &[
+            "galera",
+            "bootstrap",
+            "db-2",
+            "-y",
+            &format!("--accept-data-loss={what}"),
+        ],
+    )?;
     accepted.ended(0, "done")?;
     is_whole(stage, &history)?;
     for ordinal in 0..3 {
-        let tables = stage.cluster.sql(ordinal, "SELECT COUNT(*) FROM information_schema.tables WHERE table_name = 'ahead'")?;
-        ensure!(tables.trim() == "0", "db-{ordinal} still holds what was erased\n{}", accepted.told());
+        let tables = stage.cluster.sql(
+            ordinal,
+            "SELECT COUNT(*) FROM information_schema.tables WHERE table_name = 'ahead'",
+        )?;
+        ensure!(
+            tables.trim() == "0",
+            "db-{ordinal} still holds what was erased\n{}",
+            accepted.told()
+        );
     }
     stage.record(Record {
         fault: "one member cut off and behind, then all killed; the user chooses that one".to_owned(),

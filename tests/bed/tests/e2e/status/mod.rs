@@ -16,12 +16,30 @@ use crate::stage::{Expected, Stage};
 /// A healthy cluster: exit code 0, no finding that needs attention, and a table with every pod in 80 columns.
 pub fn healthy(stage: &Stage) -> Result<()> {
     let seen = stage.status(&Expected::default())?;
-    let worrying: Vec<_> = seen.findings().filter(|finding| finding["severity"] != "info").collect();
-    ensure!(worrying.is_empty(), "a healthy cluster has findings: {worrying:?}\n{}", seen.told());
+    let worrying: Vec<_> = seen
+        .findings()
+        .filter(|finding| finding["severity"] != "info")
+        .collect();
+    ensure!(
+        worrying.is_empty(),
+        "a healthy cluster has findings: {worrying:?}\n{}",
+        seen.told()
+    );
     for pod in stage.cluster.shape.pods() {
-        ensure!(seen.table.stdout.contains(&pod), "the table has no row for {pod}:\n{}", seen.table.stdout);
+        ensure!(
+            seen.table.stdout.contains(&pod),
+            "the table has no row for {pod}:\n{}",
+            seen.table.stdout
+        );
     }
-    let too_wide = seen.table.stdout.lines().find(|line| line.chars().count() > 80);
-    ensure!(too_wide.is_none(), "a line is wider than 80 columns: {too_wide:?}");
+    let too_wide = seen
+        .table
+        .stdout
+        .lines()
+        .find(|line| line.chars().count() > 80);
+    ensure!(
+        too_wide.is_none(),
+        "a line is wider than 80 columns: {too_wide:?}"
+    );
     Ok(())
 }

@@ -13,15 +13,31 @@ pub const RECOVERY: Duration = Duration::from_secs(420);
 
 fn patch(stage: &Stage, spec: &Value) -> Result<()> {
     let patch = json!({"spec": spec}).to_string();
-    stage.cluster.kubectl(&["patch", "mariadb.k8s.mariadb.com", "db", "--type=merge", "-p", &patch]).map(drop)
+    stage
+        .cluster
+        .kubectl(&[
+            "patch",
+            "mariadb.k8s.mariadb.com",
+            "db",
+            "--type=merge",
+            "-p",
+            &patch,
+        ])
+        .map(drop)
 }
 
 /// `status`, `reason` and `message` of a condition of an object.
 fn condition(stage: &Stage, object: &str, kind: &str) -> Result<[String; 3]> {
     let object = stage.cluster.get(object)?;
-    let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
-    let found = conditions.find(|one| one["type"] == kind).with_context(|| format!("no condition {kind}"))?;
-    Ok(["status", "reason", "message"].map(|field| found[field].as_str().unwrap_or_default().to_owned()))
+    let mut conditions = object["status"]["conditions"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let found = conditions
+        .find(|one| one["type"] == kind)
+        .with_context(|| format!("no condition {kind}"))?;
+    Ok(["status", "reason", "message"]
+        .map(|field| found[field].as_str().unwrap_or_default().to_owned()))
 }
 
 /// Suspends the operator, and waits until it reports that.
@@ -42,7 +58,12 @@ pub fn resume(stage: &Stage) -> Result<()> {
 /// A user suspended the operator, and forgot to resume it.
 pub fn suspended(stage: &Stage) -> Result<()> {
     suspend(stage)?;
-    stage.status(&Expected { exit: 0, codes: &["MDB501"], without: &["MDB201", "MDB508"], says: &["suspend"] })?;
+    stage.status(&Expected {
+        exit: 0,
+        codes: &["MDB501"],
+        without: &["MDB201", "MDB508"],
+        says: &["suspend"],
+    })?;
     resume(stage)
 }
 
@@ -57,11 +78,22 @@ pub fn object_without_a_set(stage: &Stage) -> Result<()> {
         },
     })])?;
     let shown = |args: &[&str], first: &str| {
-        let ended = stage.plugin.run(&[&["status", "-n", namespace], args].concat())?;
-        let told = format!("{args:?} ended with {:?}: {}{}", ended.code, ended.stdout, ended.stderr);
+        let ended = stage
+            .plugin
+            .run(&[&["status", "-n", namespace], args].concat())?;
+        let told = format!(
+            "{args:?} ended with {:?}: {}{}",
+            ended.code, ended.stdout, ended.stderr
+        );
         let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
-        let begins = ended.stdout.lines().any(|line| words(line).starts_with(first));
-        ensure!(ended.code == Some(3) && begins && ended.stdout.contains("MDB525"), "{told}");
+        let begins = ended
+            .stdout
+            .lines()
+            .any(|line| words(line).starts_with(first));
+        ensure!(
+            ended.code == Some(3) && begins && ended.stdout.contains("MDB525"),
+            "{told}"
+        );
         Ok(told)
     };
     let own = shown(&["ghost"], "Critical: MariaDB ghost has no StatefulSet")?;
@@ -69,18 +101,38 @@ pub fn object_without_a_set(stage: &Stage) -> Result<()> {
     eprintln!("{own}\n{rows}");
     let without = stage.cluster.kubectl(&["get", "statefulset", "ghost"]);
     ensure!(without.is_err(), "the operator has created the StatefulSet");
-    stage.cluster.kubectl(&["delete", "mariadb.k8s.mariadb.com", "ghost"]).map(drop)
+    stage
+        .cluster
+        .kubectl(&["delete", "mariadb.k8s.mariadb.com", "ghost"])
+        .map(drop)
 }
 
 /// Left from an earlier outage; the operator never clears the field, and does not report it.
 pub fn forced_bootstrap_left(stage: &Stage) -> Result<()> {
-    patch(stage, &json!({"galera": {"recovery": {"enabled": true, "forceClusterBootstrapInPod": "db-0"}}}))?;
+    patch(
+        stage,
+        &json!({"galera": {"recovery": {"enabled": true, "forceClusterBootstrapInPod": "db-0"}}}),
+    )?;
     stage.cluster.wait_healthy(SOON)?;
     let force = stage.cluster.get("mariadb/db")?["spec"]["galera"]["recovery"]["forceClusterBootstrapInPod"].clone();
-    ensure!(force == "db-0", "the operator has changed the field: {force}");
-    let seen = stage.status(&Expected { exit: 3, codes: &["MDB505"], without: &["MDB507", "MDB202"], says: &["db-0"] })?;
-    patch(stage, &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": null}}}))?;
-    stage.saw("`forceClusterBootstrapInPod` was forgotten in the MariaDB object", &seen)
+    ensure!(
+        force == "db-0",
+        "the operator has changed the field: {force}"
+    );
+    let seen = stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB505"],
+        without: &["MDB507", "MDB202"],
+        says: &["db-0"],
+    })?;
+    patch(
+        stage,
+        &json!({"galera": {"recovery": {"forceClusterBootstrapInPod": null}}}),
+    )?;
+    stage.saw(
+        "`forceClusterBootstrapInPod` was forgotten in the MariaDB object",
+        &seen,
+    )
 }
 
 /// The bootstrap file of a recovery that failed at its end; it stays on the operator's volume for configuration.
@@ -88,12 +140,22 @@ pub fn bootstrap_file_left(stage: &Stage) -> Result<()> {
     let file = "/etc/mysql/mariadb.conf.d/1-bootstrap.cnf";
     let written = stage.cluster.exec(
         1,
-        &format!("printf '[galera]\\nwsrep_new_cluster=\"ON\"\\n' >{file}; mariadbd --print-defaults"),
+        &format!(
+            "printf '[galera]\\nwsrep_new_cluster=\"ON\"\\n' >{file}; mariadbd --print-defaults"
+        ),
         "",
     )?;
-    ensure!(written.stdout.contains("--wsrep_new_cluster=ON"), "a start would not read it: {written:?}");
+    ensure!(
+        written.stdout.contains("--wsrep_new_cluster=ON"),
+        "a start would not read it: {written:?}"
+    );
     stage.cluster.look()?;
-    let seen = stage.status(&Expected { exit: 3, codes: &["MDB243"], without: &["MDB203"], says: &["db-1"] })?;
+    let seen = stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB243"],
+        without: &["MDB203"],
+        says: &["db-1"],
+    })?;
     stage.cluster.exec(1, &format!("rm {file}"), "")?;
     stage.saw("the bootstrap file of an earlier recovery was left", &seen)
 }
@@ -119,11 +181,22 @@ pub fn failed_backup_shown_complete(stage: &Stage) -> Result<()> {
     })?;
     wait_until("the operator calls it complete", SOON, || {
         let complete = condition(stage, "backup/nightly", "Complete")?;
-        ensure!(complete[0] == "True" && complete[1] == "JobFailed", "{complete:?}");
+        ensure!(
+            complete[0] == "True" && complete[1] == "JobFailed",
+            "{complete:?}"
+        );
         Ok(())
     })?;
-    stage.status(&Expected { exit: 0, codes: &["MDB603"], without: &["MDB601"], says: &["nightly"] })?;
-    stage.cluster.kubectl(&["delete", "backup.k8s.mariadb.com", "nightly"]).map(drop)
+    stage.status(&Expected {
+        exit: 0,
+        codes: &["MDB603"],
+        without: &["MDB601"],
+        says: &["nightly"],
+    })?;
+    stage
+        .cluster
+        .kubectl(&["delete", "backup.k8s.mariadb.com", "nightly"])
+        .map(drop)
 }
 
 /// A rollout that is paused by a partition: Ready is False, and no backup starts any more.
@@ -141,11 +214,22 @@ pub fn rollout_paused(stage: &Stage) -> Result<()> {
         let limit = |ordinal| stage.cluster.sql(ordinal, "SELECT @@max_connections");
         let limits = [limit(0)?, limit(1)?, limit(2)?];
         ensure!(limits == ["60", "60", "61"], "{limits:?}");
-        let (pods, updated) = (stage.cluster.pods()?, condition(stage, "mariadb/db", "Updated")?);
-        ensure!(pods.iter().all(|pod| pod.ready) && updated[0] == "False", "{pods:?} {updated:?}");
+        let (pods, updated) = (
+            stage.cluster.pods()?,
+            condition(stage, "mariadb/db", "Updated")?,
+        );
+        ensure!(
+            pods.iter().all(|pod| pod.ready) && updated[0] == "False",
+            "{pods:?} {updated:?}"
+        );
         Ok(())
     })?;
-    stage.status(&Expected { exit: 0, codes: &["MDB133", "MDB516"], without: &["MDB201", "MDB223"], says: &["db-2"] })?;
+    stage.status(&Expected {
+        exit: 0,
+        codes: &["MDB133", "MDB516"],
+        without: &["MDB201", "MDB223"],
+        says: &["db-2"],
+    })?;
     Ok(())
 }
 
@@ -153,15 +237,43 @@ pub fn rollout_paused(stage: &Stage) -> Result<()> {
 pub fn three_opinions_of_the_primary(stage: &Stage) -> Result<()> {
     // Otherwise the operator corrects both within a second.
     suspend(stage)?;
-    stage.cluster.kubectl(&["label", "pod", "db-1", "k8s.mariadb.com/role=primary", "--overwrite"])?;
-    let selector = json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}).to_string();
-    stage.cluster.kubectl(&["patch", "service", "db-primary", "--type=merge", "-p", &selector])?;
-    let read_only = [0, 1, 2].map(|ordinal| stage.cluster.sql(ordinal, "SELECT @@read_only").unwrap_or_default());
-    ensure!(read_only == ["0", "1", "1"], "by SQL the primary is not db-0: {read_only:?}");
+    stage.cluster.kubectl(&[
+        "label",
+        "pod",
+        "db-1",
+        "k8s.mariadb.com/role=primary",
+        "--overwrite",
+    ])?;
+    let selector =
+        json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}).to_string();
+    stage.cluster.kubectl(&[
+        "patch",
+        "service",
+        "db-primary",
+        "--type=merge",
+        "-p",
+        &selector,
+    ])?;
+    let read_only = [0, 1, 2].map(|ordinal| {
+        stage
+            .cluster
+            .sql(ordinal, "SELECT @@read_only")
+            .unwrap_or_default()
+    });
+    ensure!(
+        read_only == ["0", "1", "1"],
+        "by SQL the primary is not db-0: {read_only:?}"
+    );
     let two = stage.cluster.pod(2)?;
     wait_until("the Service leads to the replica", SOON, || {
-        let slices =
-            stage.cluster.kubectl(&["get", "endpointslices", "-l", "kubernetes.io/service-name=db-primary", "-o", "yaml"])?;
+        let slices = stage.cluster.kubectl(&[
+            "get",
+            "endpointslices",
+            "-l",
+            "kubernetes.io/service-name=db-primary",
+            "-o",
+            "yaml",
+        ])?;
         ensure!(slices.contains(two.address()?), "{slices}");
         Ok(())
     })?;
@@ -184,19 +296,40 @@ pub fn three_opinions_of_the_primary(stage: &Stage) -> Result<()> {
 /// A replica replicates from another replica, which does not log the transactions that it applies: both threads run, the lag is 0, the
 /// operator and Kubernetes report no problem, and no new row ever arrives.
 pub fn replica_of_a_replica(stage: &Stage) -> Result<()> {
-    let source = format!("db-2.db-internal.{}.svc.cluster.local", stage.cluster.namespace);
-    stage.cluster.sql(1, &format!("STOP SLAVE; CHANGE MASTER TO MASTER_HOST='{source}'; START SLAVE"))?;
+    let source = format!(
+        "db-2.db-internal.{}.svc.cluster.local",
+        stage.cluster.namespace
+    );
+    stage.cluster.sql(
+        1,
+        &format!("STOP SLAVE; CHANGE MASTER TO MASTER_HOST='{source}'; START SLAVE"),
+    )?;
     wait_until("both threads run", SOON, || {
         let status = stage.cluster.sql(1, "SHOW ALL SLAVES STATUS")?;
-        ensure!(status.contains(&source) && status.matches("\tYes\t").count() >= 2, "{status}");
+        ensure!(
+            status.contains(&source) && status.matches("\tYes\t").count() >= 2,
+            "{status}"
+        );
         Ok(())
     })?;
-    stage.cluster.sql(0, "CREATE TABLE trial.unheard (id INT PRIMARY KEY)")?;
-    wait_until("the other replica has it", SOON, || stage.cluster.sql(2, "SELECT COUNT(*) FROM trial.unheard").map(drop))?;
+    stage
+        .cluster
+        .sql(0, "CREATE TABLE trial.unheard (id INT PRIMARY KEY)")?;
+    wait_until("the other replica has it", SOON, || {
+        stage
+            .cluster
+            .sql(2, "SELECT COUNT(*) FROM trial.unheard")
+            .map(drop)
+    })?;
     let missing = stage.cluster.sql(1, "SELECT COUNT(*) FROM trial.unheard");
     ensure!(missing.is_err(), "the replica has the table");
     ensure!(stage.cluster.pod(1)?.ready, "the probes have failed");
-    stage.status(&Expected { exit: 3, codes: &["MDB335"], without: &["MDB303", "MDB341"], says: &["db-1", "db-2"] })?;
+    stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB335"],
+        without: &["MDB303", "MDB341"],
+        says: &["db-1", "db-2"],
+    })?;
     Ok(())
 }
 
@@ -204,7 +337,9 @@ pub fn replica_of_a_replica(stage: &Stage) -> Result<()> {
 /// shows the outage and the running recovery.
 pub fn recovers_by_itself(stage: &Stage) -> Result<()> {
     for ordinal in 0..3 {
-        stage.cluster.exec(ordinal, "rm /var/lib/mysql/gvwstate.dat", "")?;
+        stage
+            .cluster
+            .exec(ordinal, "rm /var/lib/mysql/gvwstate.dat", "")?;
     }
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     wait_until("the operator begins", SOON * 2, || {
@@ -212,11 +347,23 @@ pub fn recovers_by_itself(stage: &Stage) -> Result<()> {
         ensure!(galera[0] == "False", "{galera:?}");
         Ok(())
     })?;
-    stage.status(&Expected { exit: 3, codes: &["MDB507"], without: &["MDB203", "MDB508"], says: &["db"] })?;
+    stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB507"],
+        without: &["MDB203", "MDB508"],
+        says: &["db"],
+    })?;
     stage.cluster.wait_healthy(RECOVERY)?;
     let recovery = stage.cluster.get("mariadb/db")?["status"]["galeraRecovery"].clone();
-    ensure!(recovery.is_object(), "the operator has not recovered it: {recovery}");
+    ensure!(
+        recovery.is_object(),
+        "the operator has not recovered it: {recovery}"
+    );
     // The recovery stays in the operator's status, and means nothing any more.
-    stage.status(&Expected { exit: 0, without: &["MDB507", "MDB505"], ..Expected::default() })?;
+    stage.status(&Expected {
+        exit: 0,
+        without: &["MDB507", "MDB505"],
+        ..Expected::default()
+    })?;
     Ok(())
 }

@@ -15,18 +15,29 @@ pub fn limbo(stage: &Stage) -> Result<()> {
     // A finalizer keeps the pod until the controller knows that the other two are not Ready.
     let hold = |finalizers: &str| {
         let patch = format!(r#"{{"metadata":{{"finalizers":{finalizers}}}}}"#);
-        stage.cluster.kubectl(&["patch", "pod", "db-2", "--type=merge", "--patch", &patch])
+        stage
+            .cluster
+            .kubectl(&["patch", "pod", "db-2", "--type=merge", "--patch", &patch])
     };
     hold(r#"["bed.local/hold"]"#)?;
     // A frozen server does not receive the signal to stop, so it does not leave the cluster cleanly, and the others notice only after 5
     // s. The kubelet restarts no container of a pod that is being deleted.
     let frozen = stage.faults.pause(&stage.cluster.pod(2)?, "mariadbd")?;
-    stage.cluster.kubectl(&["delete", "pod", "db-2", "--wait=false"])?;
+    stage
+        .cluster
+        .kubectl(&["delete", "pod", "db-2", "--wait=false"])?;
     thread::sleep(Duration::from_secs(1));
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     frozen.heal()?;
     let unready = wait_until("the other two are not Ready", SOON, || {
-        ensure!(stage.cluster.pods()?.iter().all(|pod| pod.name == "db-2" || !pod.ready), "they are");
+        ensure!(
+            stage
+                .cluster
+                .pods()?
+                .iter()
+                .all(|pod| pod.name == "db-2" || !pod.ready),
+            "they are"
+        );
         Ok(())
     });
     hold("null")?;
@@ -38,41 +49,87 @@ pub fn limbo(stage: &Stage) -> Result<()> {
     // A server that did not wait for db-2 would exit after 34 s.
     wait_until("two servers listen on the group port only", SOON, || {
         for ordinal in [0, 1] {
-            let listening = stage.cluster.exec(ordinal, "cat /proc/net/tcp /proc/net/tcp6", "")?.stdout;
-            ensure!(listens(&listening, 4567) && !listens(&listening, 3306), "db-{ordinal}: {listening}");
-            let view = stage.cluster.exec(ordinal, "grep -c ^member: /var/lib/mysql/gvwstate.dat", "")?.stdout;
-            ensure!(view.trim() == "3", "db-{ordinal} remembers {} members", view.trim());
+            let listening = stage
+                .cluster
+                .exec(ordinal, "cat /proc/net/tcp /proc/net/tcp6", "")?
+                .stdout;
+            ensure!(
+                listens(&listening, 4567) && !listens(&listening, 3306),
+                "db-{ordinal}: {listening}"
+            );
+            let view = stage
+                .cluster
+                .exec(ordinal, "grep -c ^member: /var/lib/mysql/gvwstate.dat", "")?
+                .stdout;
+            ensure!(
+                view.trim() == "3",
+                "db-{ordinal} remembers {} members",
+                view.trim()
+            );
         }
         Ok(())
     })?;
-    let seen =
-        stage.status(&Expected { exit: 3, codes: &["MDB103", "MDB214", "MDB202"], without: &["MDB215"], says: &["db-2"] })?;
-    stage.saw("all die at once, and db-2 has no pod any more: the others wait for it for ever", &seen)
+    let seen = stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB103", "MDB214", "MDB202"],
+        without: &["MDB215"],
+        says: &["db-2"],
+    })?;
+    stage.saw(
+        "all die at once, and db-2 has no pod any more: the others wait for it for ever",
+        &seen,
+    )
 }
 
 /// All members die at once and have lost their saved view: without a primary component, each start fails.
 pub fn crash_loop(stage: &Stage) -> Result<()> {
     let view = format!("rm {}/gvwstate.dat", stage.cluster.shape.layout().datadir);
     for ordinal in 0..3 {
-        ensure!(stage.cluster.exec(ordinal, &view, "")?.is_success(), "db-{ordinal} has no gvwstate.dat");
+        ensure!(
+            stage.cluster.exec(ordinal, &view, "")?.is_success(),
+            "db-{ordinal} has no gvwstate.dat"
+        );
     }
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     wait_until("a container waits for its next start", SOON * 2, || {
         let pods = stage.cluster.pods()?;
-        ensure!(pods.iter().any(|pod| pod.container.contains("CrashLoopBackOff")), "{pods:?}");
+        ensure!(
+            pods.iter()
+                .any(|pod| pod.container.contains("CrashLoopBackOff")),
+            "{pods:?}"
+        );
         Ok(())
     })?;
     // From now on containers wait and start in turns. The plugin can run nothing in those that wait, so it knows that they are Galera
     // members only if the pod template shows it, as the chart's does.
-    let all_down = if stage.cluster.shape.source == Source::Bitnami { "MDB202" } else { "MDB138" };
+    let all_down = if stage.cluster.shape.source == Source::Bitnami {
+        "MDB202"
+    } else {
+        "MDB138"
+    };
     for codes in [&["MDB111", all_down][..], &["MDB202"]] {
-        let expected = Expected { exit: 3, codes, without: &["MDB214"], says: &["db-0", "db-1", "db-2"] };
-        wait_until("that is what is said", SOON * 3, || stage.status(&expected).map(drop))?;
+        let expected = Expected {
+            exit: 3,
+            codes,
+            without: &["MDB214"],
+            says: &["db-0", "db-1", "db-2"],
+        };
+        wait_until("that is what is said", SOON * 3, || {
+            stage.status(&expected).map(drop)
+        })?;
     }
     let pods = stage.cluster.pods()?;
-    ensure!(pods.iter().all(|pod| !pod.ready && pod.restarts > 0), "they came back: {pods:?}");
-    let seen = stage.plugin.status(&stage.cluster, &["--pod-timeout=15s"])?;
-    stage.saw("all die at once and have forgotten their last view: they crash-loop", &seen)
+    ensure!(
+        pods.iter().all(|pod| !pod.ready && pod.restarts > 0),
+        "they came back: {pods:?}"
+    );
+    let seen = stage
+        .plugin
+        .status(&stage.cluster, &["--pod-timeout=15s"])?;
+    stage.saw(
+        "all die at once and have forgotten their last view: they crash-loop",
+        &seen,
+    )
 }
 
 /// All members die at once and restart with the plain start of the official image: they form one cluster again, without a comparison of
@@ -80,15 +137,30 @@ pub fn crash_loop(stage: &Stage) -> Result<()> {
 pub fn zero_uuid(stage: &Stage) -> Result<()> {
     stage.faults.kill_servers(&stage.cluster.pods()?)?;
     let zero = "00000000-0000-0000-0000-000000000000";
-    stage.wait_wsrep("the members are Primary and Synced again", &[0, 1, 2], |wsrep| {
-        wsrep.status == "Primary" && wsrep.state == "Synced" && wsrep.ready && wsrep.state_uuid == zero
-    })?;
+    stage.wait_wsrep(
+        "the members are Primary and Synced again",
+        &[0, 1, 2],
+        |wsrep| {
+            wsrep.status == "Primary"
+                && wsrep.state == "Synced"
+                && wsrep.ready
+                && wsrep.state_uuid == zero
+        },
+    )?;
     wait_until("Kubernetes shows green", SOON, || {
         ensure!(stage.cluster.pods()?.iter().all(|pod| pod.ready), "not yet");
         Ok(())
     })?;
-    let seen = stage.status(&Expected { exit: 3, codes: &["MDB207"], without: &["MDB203", "MDB205"], says: &["db-0"] })?;
-    stage.saw("all die at once and form a cluster again by themselves, with a state UUID of zeros", &seen)
+    let seen = stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB207"],
+        without: &["MDB203", "MDB205"],
+        says: &["db-0"],
+    })?;
+    stage.saw(
+        "all die at once and form a cluster again by themselves, with a state UUID of zeros",
+        &seen,
+    )
 }
 
 /// Whether a kernel table of sockets has a listener on `port`.
@@ -96,6 +168,9 @@ fn listens(table: &str, port: u16) -> bool {
     let local = format!(":{port:04X}");
     table.lines().any(|line| {
         let mut fields = line.split_whitespace().skip(1);
-        fields.next().is_some_and(|address| address.ends_with(&local)) && fields.nth(1) == Some("0A")
+        fields
+            .next()
+            .is_some_and(|address| address.ends_with(&local))
+            && fields.nth(1) == Some("0A")
     })
 }

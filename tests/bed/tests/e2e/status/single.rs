@@ -6,11 +6,24 @@ use crate::stage::{Expected, Stage};
 
 pub fn volume_full(stage: &Stage) -> Result<()> {
     let volume = stage.cluster.volume(0)?;
-    let full = stage.faults.fill(stage.cluster.pod(0)?.node()?, &volume, 0.96)?;
-    let used = stage.cluster.exec(0, "df --output=pcent /var/lib/mysql | tail -1", "")?.stdout;
+    let full = stage
+        .faults
+        .fill(stage.cluster.pod(0)?.node()?, &volume, 0.96)?;
+    let used = stage
+        .cluster
+        .exec(0, "df --output=pcent /var/lib/mysql | tail -1", "")?
+        .stdout;
     let percent: u32 = used.trim().trim_end_matches('%').parse()?;
-    ensure!((95..100).contains(&percent), "the volume is {percent} % full");
-    stage.status(&Expected { exit: 3, codes: &["MDB402"], without: &["MDB401"], says: &["db-0"] })?;
+    ensure!(
+        (95..100).contains(&percent),
+        "the volume is {percent} % full"
+    );
+    stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB402"],
+        without: &["MDB401"],
+        says: &["db-0"],
+    })?;
     full.heal()
 }
 
@@ -23,7 +36,12 @@ pub fn many_connections(stage: &Stage) -> Result<()> {
         until [ -e /tmp/open ]; do sleep 0.1; done
         wc -l </proc/net/tcp";
     stage.cluster.sql(0, "SET GLOBAL max_connections = 5000")?;
-    let sockets: usize = stage.cluster.exec(0, &format!("exec bash -c '{script}'"), "")?.stdout.trim().parse()?;
+    let sockets: usize = stage
+        .cluster
+        .exec(0, &format!("exec bash -c '{script}'"), "")?
+        .stdout
+        .trim()
+        .parse()?;
     ensure!(sockets > 1000, "the pod has only {sockets} sockets");
     stage.status_in_time(&Expected::default())?;
     Ok(())
@@ -31,6 +49,11 @@ pub fn many_connections(stage: &Stage) -> Result<()> {
 
 /// A user scaled a single server to three.
 pub fn independent_servers(stage: &Stage) -> Result<()> {
-    stage.status(&Expected { exit: 3, codes: &["MDB304"], without: &["MDB303", "MDB301"], says: &["db-0", "db-1", "db-2"] })?;
+    stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB304"],
+        without: &["MDB303", "MDB301"],
+        says: &["db-0", "db-1", "db-2"],
+    })?;
     Ok(())
 }
