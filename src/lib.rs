@@ -24,6 +24,7 @@ use cli::pvc::{Pvc, PvcVerb};
 use cli::{Request, Verb};
 use failure::Exit;
 use output::Printer;
+use output::command_line::OwnFlags;
 use process::Process;
 
 /// Runs the program: parses the command line, runs the command, writes the result.
@@ -37,6 +38,11 @@ pub fn run(mut process: Process) -> Exit {
     };
     let mut printer = Printer::new(&mut process, request.output);
     request.connection.log = printer.log(request.connection.verbosity);
+    // The commands in an explanation are examples, and belong to no cluster.
+    if !matches!(request.verb, Verb::Explain(_)) {
+        let password_from = request.password_from.as_ref();
+        printer.set_flags(OwnFlags::new(&request.connection, password_from, false));
+    }
     answer(&request, &mut process, &mut printer)
 }
 

@@ -251,7 +251,7 @@ pub async fn list_nodes_of_zone(api: &Api, zone: &str) -> Result<BTreeSet<String
             Kind::NotFound,
             format!("no node has the label {ZONE}={zone}"),
         )
-        .hint(format!("see the zones with: kubectl get nodes -L {ZONE}")));
+        .hint(format!("see the zones with `kubectl get nodes -L {ZONE}`")));
     }
     Ok(nodes)
 }
@@ -273,7 +273,7 @@ pub async fn check_node(api: &Api, name: &str) -> Result<(), Failure> {
             Kind::NotFound,
             format!("there is no node {name}"),
         )
-        .hint("see them with: kubectl get nodes")),
+        .hint("see them with `kubectl get nodes`")),
         Ok(_) | Err(_) => Ok(()),
     }
 }

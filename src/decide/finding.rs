@@ -126,6 +126,8 @@ pub enum NextCommand {
     Plugin(Vec<String>),
     /// Arguments of `kubectl`.
     Kubectl(Vec<String>),
+    /// Arguments of `kubectl`, whose output the shell writes to a file.
+    KubectlToFile { args: Vec<String>, file: String },
 }
 
 impl NextCommand {
@@ -139,6 +141,21 @@ impl NextCommand {
     #[must_use]
     pub fn kubectl(arguments: &str) -> Self {
         Self::Kubectl(arguments.split(' ').map(str::to_owned).collect())
+    }
+
+    /// A `kubectl` command whose output is redirected to `file`.
+    #[must_use]
+    pub fn kubectl_to_file(arguments: &str, file: &str) -> Self {
+        Self::KubectlToFile {
+            args: arguments.split(' ').map(str::to_owned).collect(),
+            file: file.to_owned(),
+        }
+    }
+
+    /// Whether this is `kubectl mariadb explain`, which prints a text and talks to no API server.
+    #[must_use]
+    pub fn is_explain(&self) -> bool {
+        matches!(self, Self::Plugin(args) if args.first().is_some_and(|verb| verb == "explain"))
     }
 
     /// `sql --write` on one pod of a cluster.

@@ -6,11 +6,19 @@ use crate::cli::global::ConnectionArgs;
 use crate::decide::finding::NextCommand;
 use crate::model::secret_key::SecretKey;
 
+const PLUGIN: &str = "kubectl mariadb";
+
+/// Quoted in messages as names, not as commands to run.
+const MENTIONED_BY_NAME: &[&str] = &[PLUGIN, "kubectl mariadb stop"];
+
 /// The connection flags the user gave, to be given again in every command we print. Never the token.
 #[derive(Clone, Debug, Default)]
 pub struct OwnFlags {
     flags: Vec<String>,
-    namespace: bool,
+    /// The value of `-n`.
+    namespace: Option<String>,
+    /// The command reads all namespaces.
+    everywhere: bool,
     /// Only our own commands know this one.
     password_from: Option<String>,
 }
@@ -71,7 +79,8 @@ impl OwnFlags {
         let password_from = password_from.map(ToString::to_string);
         Self {
             flags,
-            namespace: namespace.is_some() || everywhere,
+            namespace: namespace.clone(),
+            everywhere,
             password_from,
         }
     }
@@ -79,41 +88,106 @@ impl OwnFlags {
     /// A line for the user's shell about a cluster of `namespace`.
     #[must_use]
     pub fn line(&self, command: &NextCommand, namespace: &str) -> String {
-        let (mut words, args) = match command {
-            NextCommand::Plugin(args) => (vec!["kubectl".to_owned(), "mariadb".to_owned()], args),
-            NextCommand::Kubectl(args) => (vec!["kubectl".to_owned()], args),
-        };
         debug_assert!(
             grammar::is_understood(command),
             "this command cannot be run: {command:?}"
         );
+
+        let (program, args) = match command {
+            NextCommand::Plugin(args) => (PLUGIN, args),
+            NextCommand::Kubectl(args) | NextCommand::KubectlToFile { args, .. } => {
+                ("kubectl", args)
+            }
+        };
         // What follows `--` belongs to another program.
-        let own = args
+        let end = args.iter().position(|arg| arg == "--");
+        let (own, foreign) = args.split_at(end.unwrap_or(args.len()));
+        let namespace = (self.everywhere || self.namespace.is_some()).then_some(namespace);
+        let flags = self.flags_for(program == PLUGIN, own, namespace);
+        let line = format!(
+            "{program} {}",
+            quoted_line(&[own, &flags, foreign].concat())
+        );
+
+        match command {
+            NextCommand::KubectlToFile { file, .. } => format!("{line} > {}", quoted(file)),
+            NextCommand::Plugin(_) | NextCommand::Kubectl(_) => line,
+        }
+    }
+
+    /// Adds the flags to each command that a message quotes in backquotes. Without them, a pasted
+    /// command would act on a cluster of the same name in the default context and namespace.
+    #[must_use]
+    pub fn add_to_text(&self, text: &str) -> String {
+        let parts: Vec<String> = split_at_commands(text)
+            .map(|part| match part {
+                TextPart::Prose(prose) => prose.to_owned(),
+                TextPart::Command(command) => format!("`{}`", self.add_to_command(command)),
+            })
+            .collect();
+        parts.concat()
+    }
+
+    fn add_to_command(&self, command: &str) -> String {
+        if MENTIONED_BY_NAME.contains(&command) {
+            return command.to_owned();
+        }
+
+        let (own, foreign) = command.split_at(command.find(" -- ").unwrap_or(command.len()));
+        let plugin_args = own.strip_prefix(PLUGIN);
+        let args: Vec<String> = plugin_args
+            .unwrap_or(own)
+            .split_whitespace()
+            .map(str::to_owned)
+            .collect();
+        let flags = self.flags_for(plugin_args.is_some(), &args, self.namespace.as_deref());
+
+        if flags.is_empty() {
+            command.to_owned()
+        } else {
+            format!("{own} {}{foreign}", quoted_line(&flags))
+        }
+    }
+
+    /// The flags that a command with these arguments needs to reach the same cluster.
+    fn flags_for(&self, is_plugin: bool, args: &[String], namespace: Option<&str>) -> Vec<String> {
+        if is_plugin && args.first().is_some_and(|verb| verb == "explain") {
+            return Vec::new();
+        }
+
+        let has_scope = args
             .iter()
-            .position(|arg| arg == "--")
-            .unwrap_or(args.len());
-        words.extend(args[..own].iter().cloned());
-        if is_offline(command) {
-            return quoted_line(&words);
+            .any(|arg| ["-n", "--namespace", "-A"].contains(&arg.as_str()));
+        let mut flags = Vec::new();
+        if let Some(namespace) = namespace.filter(|_| !has_scope) {
+            flags.extend(["-n".to_owned(), namespace.to_owned()]);
         }
-        let named = args[..own]
-            .iter()
-            .any(|arg| arg == "-n" || arg == "--namespace");
-        if self.namespace && !named {
-            words.extend(["-n".to_owned(), namespace.to_owned()]);
+        flags.extend(self.flags.iter().cloned());
+        if let Some(secret) = self.password_from.as_ref().filter(|_| is_plugin) {
+            flags.extend(["--password-from".to_owned(), secret.clone()]);
         }
-        words.extend(self.flags.iter().cloned());
-        if let (NextCommand::Plugin(_), Some(secret)) = (command, &self.password_from) {
-            words.extend(["--password-from".to_owned(), secret.clone()]);
-        }
-        words.extend(args[own..].iter().cloned());
-        quoted_line(&words)
+        flags
     }
 }
 
-/// Whether a command talks to no API server, so that connection flags would only be in the way.
-fn is_offline(command: &NextCommand) -> bool {
-    matches!(command, NextCommand::Plugin(args) if args.first().is_some_and(|verb| verb == "explain"))
+/// A piece of a message.
+pub(super) enum TextPart<'a> {
+    Prose(&'a str),
+    /// A `kubectl` command, without the backquotes around it.
+    Command(&'a str),
+}
+
+/// Splits a message into prose and the `kubectl` commands that it quotes in backquotes.
+pub(super) fn split_at_commands(mut text: &str) -> impl Iterator<Item = TextPart<'_>> {
+    let mut parts = Vec::new();
+    while let Some(start) = text.find("`kubectl ")
+        && let Some((command, rest)) = text[start + 1..].split_once('`')
+    {
+        parts.extend([TextPart::Prose(&text[..start]), TextPart::Command(command)]);
+        text = rest;
+    }
+    parts.push(TextPart::Prose(text));
+    parts.into_iter()
 }
 
 fn quoted_line(words: &[String]) -> String {
@@ -185,6 +259,53 @@ mod tests {
             flags.line(&NextCommand::Kubectl(exec), "shop"),
             "kubectl exec db-0 -n shop --context c -- df -h"
         );
+    }
+
+    fn flags_of_shop() -> OwnFlags {
+        let connection = ConnectionArgs {
+            namespace: Some("shop".to_owned()),
+            context: Some("prod eu".to_owned()),
+            ..ConnectionArgs::default()
+        };
+        OwnFlags::new(&connection, None, false)
+    }
+
+    #[test]
+    fn a_redirection_follows_the_flags_and_is_not_quoted() {
+        let save = NextCommand::kubectl_to_file("get statefulset db -o yaml", "my db.yaml");
+        assert_eq!(
+            flags_of_shop().line(&save, "shop"),
+            "kubectl get statefulset db -o yaml -n shop --context 'prod eu' > 'my db.yaml'"
+        );
+    }
+
+    #[test]
+    fn commands_within_a_message_get_the_flags_too() {
+        for (text, expected) in [
+            (
+                "Run `kubectl mariadb rebuild db-1`, not `rm`.",
+                "Run `kubectl mariadb rebuild db-1 -n shop --context 'prod eu'`, not `rm`.",
+            ),
+            (
+                "`kubectl exec db-0 -- df` or `kubectl get pvc -n other`",
+                "`kubectl exec db-0 -n shop --context 'prod eu' -- df` or \
+                 `kubectl get pvc -n other --context 'prod eu'`",
+            ),
+            (
+                "`kubectl mariadb status -A`",
+                "`kubectl mariadb status -A --context 'prod eu'`",
+            ),
+        ] {
+            assert_eq!(flags_of_shop().add_to_text(text), expected);
+        }
+
+        for unchanged in [
+            "db was stopped with `kubectl mariadb stop`",
+            "`kubectl mariadb explain MDB201`",
+            "a log line with `kubectl and no end",
+        ] {
+            assert_eq!(flags_of_shop().add_to_text(unchanged), unchanged);
+        }
     }
 
     #[test]

@@ -39,6 +39,7 @@ use crate::cli::global::{Colour, Format, Output};
 use crate::failure::{Exit, Failure, Kind};
 use crate::process::{Clock, Process, Terminal};
 
+use self::command_line::OwnFlags;
 use self::live::Live;
 use self::log::Shared;
 use self::structured::Failed;
@@ -86,6 +87,7 @@ pub struct Printer {
     colour_stderr: bool,
     live: Live,
     clock: Clock,
+    flags: OwnFlags,
 }
 
 impl Drop for Printer {
@@ -106,11 +108,17 @@ impl Printer {
             moves: process.env.get("TERM").is_none_or(|term| term != "dumb"),
             live: Live::default(),
             clock: process.clock,
+            flags: OwnFlags::default(),
             colour_stdout: colour(process.terminal.stdout_is),
             colour_stderr: colour(process.terminal.stderr_is),
             stdout: std::mem::replace(&mut process.stdout, Box::new(io::sink())),
             stderr: Shared::new(std::mem::replace(&mut process.stderr, Box::new(io::sink()))),
         }
+    }
+
+    /// Sets the flags that are added to the commands that messages quote.
+    pub fn set_flags(&mut self, flags: OwnFlags) {
+        self.flags = flags;
     }
 
     /// Where the lines of `-v` go.
@@ -301,7 +309,7 @@ impl Printer {
 
     /// Text to read before a change, on stderr in every format.
     pub fn brief(&mut self, write: impl FnOnce(&mut Styled)) {
-        let mut out = Styled::new(true, self.terminal.width, false);
+        let mut out = Styled::new(true, self.terminal.width, false).with_flags(self.flags.clone());
         write(&mut out);
         let text = out.paint(self.colour_stderr);
         // If stderr is closed, the question that follows gets no answer.
@@ -324,7 +332,8 @@ impl Printer {
             return answer.names().into_iter().map(|name| name + "\n").collect();
         }
         let wide = self.output.format == Format::Wide;
-        let mut out = Styled::new(!self.output.no_headers, self.terminal.width, wide);
+        let mut out = Styled::new(!self.output.no_headers, self.terminal.width, wide)
+            .with_flags(self.flags.clone());
         answer.screen(wide, &mut out);
         out.paint(self.colour_stdout)
     }
@@ -353,11 +362,12 @@ impl Printer {
         let hint = failure
             .hint
             .as_ref()
+            .map(|hint| self.flags.add_to_text(hint))
             .map(|hint| format!("\n{} {hint}\n", word(Label::Command, "hint:")));
         let text = format!(
             "{} {}\n{}",
             word(Label::Error, "error:"),
-            failure.message,
+            self.flags.add_to_text(&failure.message),
             hint.unwrap_or_default()
         );
         // If stderr is closed, the failure cannot be reported.

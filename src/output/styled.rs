@@ -2,6 +2,7 @@
 
 use comfy_table::{ContentArrangement, Table, presets};
 
+use super::command_line::{OwnFlags, TextPart, split_at_commands};
 use super::style::Label;
 
 /// A piece of text and what it is.
@@ -34,6 +35,8 @@ pub struct Styled {
     prose: usize,
     /// Columns that a table may take; `None`: as many as it needs.
     table: Option<usize>,
+    /// Added to the commands that prose quotes.
+    flags: OwnFlags,
 }
 
 /// A column of a table.
@@ -64,7 +67,13 @@ impl Styled {
             headers,
             prose: width.unwrap_or(WIDTH).min(PROSE),
             table: width.filter(|_| !wide),
+            flags: OwnFlags::default(),
         }
+    }
+
+    #[must_use]
+    pub fn with_flags(self, flags: OwnFlags) -> Self {
+        Self { flags, ..self }
     }
 
     pub fn add(&mut self, label: Label, text: impl Into<String>) -> &mut Self {
@@ -92,7 +101,8 @@ impl Styled {
     pub fn hanging(&mut self, first: Vec<Span>, label: Label, text: &str) {
         let indent: usize = first.iter().map(|span| measure(&span.text)).sum();
         self.spans.extend(first);
-        for (number, line) in wrap(text, self.prose.saturating_sub(indent).max(20))
+        let text = self.flags.add_to_text(text);
+        for (number, line) in wrap(&text, self.prose.saturating_sub(indent).max(20))
             .into_iter()
             .enumerate()
         {
@@ -190,7 +200,7 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for paragraph in text.lines() {
         let mut line = String::new();
-        for word in paragraph.split(' ') {
+        for word in &unbreakable_words(paragraph) {
             if !line.is_empty() && measure(&line) + 1 + measure(word) > width {
                 lines.push(std::mem::take(&mut line));
             } else if !line.is_empty() {
@@ -201,6 +211,27 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
         lines.push(line);
     }
     lines
+}
+
+/// The words of a paragraph. A quoted command counts as one word: with a line break in it, a shell
+/// would run its first half.
+fn unbreakable_words(paragraph: &str) -> Vec<String> {
+    let mut words = Vec::new();
+    let mut word = String::new();
+    for part in split_at_commands(paragraph) {
+        match part {
+            TextPart::Command(command) => word.extend(["`", command, "`"]),
+            TextPart::Prose(prose) => {
+                let mut pieces = prose.split(' ');
+                word.extend(pieces.next());
+                for piece in pieces {
+                    words.push(std::mem::replace(&mut word, piece.to_owned()));
+                }
+            }
+        }
+    }
+    words.push(word);
+    words
 }
 
 #[cfg(test)]
@@ -258,6 +289,14 @@ mod tests {
             "a\u{1b}[31mred\nb\r\u{7}c",
         );
         assert_eq!(out.paint(false), "- a [31mred\n  b  c\n");
+    }
+
+    #[test]
+    fn a_quoted_command_is_never_broken_across_lines() {
+        assert_eq!(
+            wrap("then run (`kubectl mariadb rebuild db-1`). Or not", 20),
+            ["then run", "(`kubectl mariadb rebuild db-1`).", "Or not"]
+        );
     }
 
     #[test]

@@ -148,7 +148,7 @@ impl Description<'_> {
                     if attempts > failed {
                         failed = attempts;
                         told(&format!(
-                            "attempt {attempts} failed, and Kubernetes repeats it; its output: kubectl logs job/{job} --all-containers"
+                            "attempt {attempts} failed, and Kubernetes repeats it; its output: `kubectl logs job/{job} --all-containers`"
                         ));
                     }
                 }

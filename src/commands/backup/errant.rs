@@ -89,7 +89,7 @@ pub(in crate::commands) async fn save_errant(
     let failed = |kind, why| {
         let (name, pod) = (&seen.target.name, &pod.name);
         Failure::new(kind, format!("the transactions of {pod} were not all saved: {why}"))
-            .hint(format!("save all of its data instead: kubectl mariadb backup create {name} --from {pod} --to {pod}.sql"))
+            .hint(format!("save all of its data instead: `kubectl mariadb backup create {name} --from {pod} --to {pod}.sql`"))
     };
     let gtids =
         errant::errant(seen, ordinal, primary).map_err(|why| failed(Kind::Unobserved, why))?;

@@ -266,7 +266,7 @@ async fn saved(
     match save_errant(api, seen, depth, servers, Path::new(&file)).await {
         Ok(saved) => saved.summary(),
         Err(failure) => format!(
-            "Run `kubectl mariadb backup errant {pod} --to FILE` before the rebuild: {}.",
+            "Run `kubectl mariadb backup errant {pod} --to {file}` before the rebuild: {}.",
             failure.message
         ),
     }

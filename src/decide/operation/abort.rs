@@ -45,7 +45,7 @@ pub fn forward(seen: &Snapshot, operation: &Operation, mut refusal: Refusal) -> 
         NextCommand::Plugin(words) => {
             words[0] == operation.goal.verb() || words.join(" ").starts_with("operation abort")
         }
-        NextCommand::Kubectl(_) => false,
+        NextCommand::Kubectl(_) | NextCommand::KubectlToFile { .. } => false,
     };
     if refusal.by_hand.iter().any(shut) {
         refusal

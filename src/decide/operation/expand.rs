@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::NextCommand;
 use crate::decide::rules::volumes::NOT_EXPANDED;
+use crate::decide::volumes::claim_template::ClaimTemplate;
 use crate::decide::volumes::data_template;
 use crate::decide::volumes::expand::{Expansion, expansion, has, is_shown};
 use crate::decide::volumes::report::{Did, Item, VolumeOutcome, VolumeReport, volumes, was};
@@ -20,6 +21,7 @@ use super::action::Action;
 use super::beginning::Beginning;
 use super::gates::wait;
 use super::learned::Learned;
+use super::manager::rollout::rolling_out;
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
 use super::procedure::{Completion, Procedure};
@@ -39,6 +41,9 @@ pub struct Expanding {
     file_systems: BTreeMap<Ordinal, u64>,
     /// The size in the claim template, if it is smaller.
     template: Option<Quantity>,
+    /// Which claim template to change. `None` while a rollout is unfinished.
+    #[serde(default)]
+    replaceable: Option<ClaimTemplate>,
 }
 
 pub(super) fn begin(size: &Quantity, seen: &Snapshot) -> Result<Beginning<Expanding>, Why> {
@@ -96,6 +101,7 @@ pub(super) fn begin(size: &Quantity, seen: &Snapshot) -> Result<Beginning<Expand
             requests,
             file_systems,
             template,
+            replaceable: replaceable_template(seen),
         },
     ))
 }
@@ -207,12 +213,30 @@ impl Expanding {
     /// The claim template cannot be changed, so a new member gets a volume of its size.
     fn template_note(&self, name: &str) -> Option<String> {
         let (template, size) = (self.template.as_ref()?, &self.size);
-        Some(format!(
-            "The claim template of {name} has the size {template}, and Kubernetes does not allow a change: the next new member gets a volume \
-             of that size. To change it, save the StatefulSet as a file, delete it without its pods, and create it again from the file with \
-             {size}. With Helm or GitOps, change the size there instead, and delete the StatefulSet in the same way."
-        ))
+        let fact = format!(
+            "The claim template of {name} still requests {template}, so a new member would get a \
+             volume of that size. Kubernetes does not allow a change of it."
+        );
+
+        Some(if self.replaceable.is_some() {
+            format!(
+                "{fact} After the expansion, replace the StatefulSet by one with {size}; its pods \
+                 keep running. With Helm or GitOps, change the size there, and delete the \
+                 StatefulSet with --cascade=orphan before the change is applied."
+            )
+        } else {
+            format!(
+                "{fact} Finish the rollout of {name}, then run this command again: it prints how \
+                 to replace the StatefulSet."
+            )
+        })
     }
+}
+
+/// A new StatefulSet knows no earlier revision, so a pod that a partition holds back would get the
+/// newest template at its next start. That is why no replacement is offered during a rollout.
+fn replaceable_template(seen: &Snapshot) -> Option<ClaimTemplate> {
+    ClaimTemplate::of_data(seen).filter(|_| !rolling_out(seen))
 }
 
 impl Procedure for Expanding {
@@ -273,6 +297,7 @@ impl Procedure for Expanding {
     }
 
     fn notices(&mut self, seen: &Snapshot) {
+        self.replaceable = replaceable_template(seen);
         while let Some(index) = self
             .items
             .iter()
@@ -340,18 +365,11 @@ impl Procedure for Expanding {
             .template_note(name)
             .filter(|_| outcome != VolumeOutcome::Stopped)
         {
-            let commands = [
-                format!("get statefulset {name} -o yaml"),
-                format!("delete statefulset {name} --cascade=orphan"),
-                format!("create -f {name}.yaml"),
-            ];
-            (report.notes, report.next) = (
-                vec![note],
-                commands
-                    .iter()
-                    .map(|command| NextCommand::kubectl(command))
-                    .collect(),
-            );
+            report.notes = vec![note];
+            let is_expanded = matches!(outcome, VolumeOutcome::Done | VolumeOutcome::NothingToDo);
+            if let Some(template) = self.replaceable.as_ref().filter(|_| is_expanded) {
+                report.next = template.resize_commands(name, &self.size);
+            }
         }
         Some(report)
     }

@@ -328,28 +328,31 @@ impl Formation {
 
 /// A Galera member that restarts looks for other members. The only one finds none, so the cluster has to be bootstrapped again.
 fn alone(seen: &Snapshot, verb: &str) -> Refusal {
+    let name = &seen.target.name;
+    single_member_refusal(name, verb, "stop and start it")
+        .plugin(&format!("stop {name}"))
+        .plugin(&format!("start {name}"))
+}
+
+/// The refusal to upgrade a Galera cluster of one member to `image`. `None`: it is no such cluster.
+pub(super) fn single_member_upgrade(seen: &Snapshot, image: &str) -> Option<Refusal> {
     let set = &seen.objects.stateful_set;
     let (name, container) = (&set.name, &set.layout.container);
-    let upgrades = verb == "upgrade";
-    let instead = if upgrades {
-        "change its image and recover it"
-    } else {
-        "stop and start it"
-    };
-    let summary = format!(
-        "{name} is a Galera cluster of one member, which after its {verb} would find no other member: {instead} instead"
-    );
-    let refusal = Refusal::new(&rules::NOT_THIS_KIND, summary);
-    if upgrades {
-        // `start` brings back what was stopped, with the image that it had.
-        refusal
-            .kubectl(&format!("set image statefulset/{name} {container}=IMAGE"))
+
+    // `start` would bring back what was stopped, with the image that it had.
+    (set.replicas < 2 && Topology::of(seen) == Topology::Galera).then(|| {
+        single_member_refusal(name, "upgrade", "change its image and recover it")
+            .kubectl(&format!("set image statefulset/{name} {container}={image}"))
             .plugin(&format!("galera recover {name}"))
-    } else {
-        refusal
-            .plugin(&format!("stop {name}"))
-            .plugin(&format!("start {name}"))
-    }
+    })
+}
+
+fn single_member_refusal(name: &str, verb: &str, instead: &str) -> Refusal {
+    let summary = format!(
+        "{name} is a Galera cluster of one member, which after its {verb} would find no other \
+         member: {instead} instead"
+    );
+    Refusal::new(&rules::NOT_THIS_KIND, summary)
 }
 
 /// Makes a primary writable again.

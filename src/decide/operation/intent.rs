@@ -100,10 +100,13 @@ impl Intent {
     /// The command with its arguments, as it is typed.
     #[must_use]
     pub fn words(&self, set: &str) -> String {
-        let subject = self
-            .pod()
-            .map_or_else(|| set.to_owned(), |ordinal| ordinal.pod(set));
+        let subject = match (self, self.pod()) {
+            (Self::Restart(_), Some(ordinal)) => format!("{set} --pod {}", ordinal.pod(set)),
+            (_, Some(ordinal)) => ordinal.pod(set),
+            (_, None) => set.to_owned(),
+        };
         let flags = match self {
+            Self::Rebuild(asked) if asked.new_volume => " --new-volume".to_owned(),
             Self::Stop
             | Self::Start
             | Self::Suspend

@@ -181,7 +181,14 @@ fn unfinished(request: &PreflightRequest, seen: &Snapshot) -> Refusal {
         format!("status.updateRevision: {}", set.update_revision),
     ]);
     if !request.goal.elects() {
-        return refusal.kubectl(&format!("rollout status sts {name}"));
+        // `rollout status` fails with OnDelete, and reports a partitioned rollout as complete.
+        return match set.update_strategy {
+            ALL_GET_IT => refusal.kubectl(&format!("rollout status sts {name}")),
+            UpdateStrategy::OnDelete if manager::declared_mode(seen).is_some() => {
+                refusal.plugin(&format!("wait {name} --for=healthy"))
+            }
+            _ => refusal.plugin(&format!("upgrade {name}")),
+        };
     }
     // It cannot finish while no server runs. So all members have to get the newest revision.
     let pods: Vec<&Pod> = seen

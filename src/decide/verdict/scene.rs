@@ -43,6 +43,11 @@ impl<'a> Scene<'a> {
         self.seen.pod_name(ordinal)
     }
 
+    /// The arguments of the command that checks this cluster again.
+    pub(super) fn status_command(&self) -> String {
+        format!("status {}", self.seen.target.name)
+    }
+
     pub(super) fn names(&self, ordinals: impl IntoIterator<Item = Ordinal>) -> Vec<String> {
         ordinals
             .into_iter()

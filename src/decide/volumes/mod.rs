@@ -1,6 +1,7 @@
 //! PVCs: which cluster they belong to, which of them can be deleted, and whether they can be expanded.
 
 pub mod belongs;
+pub mod claim_template;
 pub mod expand;
 pub mod list;
 pub mod logs;

@@ -20,7 +20,9 @@ const SWITCHES: &[&str] = &[
     "-it",
     "-t",
     "-w",
+    "--force",
     "--ignore-daemonsets",
+    "--local",
     "--overwrite",
     "--previous",
 ];
@@ -51,7 +53,7 @@ pub(super) fn is_understood(command: &NextCommand) -> bool {
             let words = std::iter::once("kubectl-mariadb").chain(args.iter().map(String::as_str));
             cli::parse(words.map(Into::into), None).is_ok()
         }
-        NextCommand::Kubectl(args) => args
+        NextCommand::Kubectl(args) | NextCommand::KubectlToFile { args, .. } => args
             .split_first()
             .is_some_and(|(verb, rest)| is_kubectl(verb, rest)),
     }

@@ -149,6 +149,9 @@ pub(super) fn begin(asked: &UpgradeRequest, seen: &Snapshot) -> Result<Beginning
             set.name, to.image
         )));
     }
+    if let Some(refusal) = super::formation::single_member_upgrade(seen, &to.image) {
+        return Ok(Beginning::Refuse(refusal));
+    }
     let broken = unstarted(seen, &open);
     let formation = match Formation::of(seen, "upgrade", &broken)? {
         Ok(formation) => formation,

@@ -48,7 +48,7 @@ fn tell(
         .map(|(ordinal, _)| scene.pod_name(ordinal))
         .collect();
     let finding = Finding::new(rule, format!("{says} {}", list(&names)));
-    let finding = say(scene, finding, what, |_, galera| of(galera)).plugin("status");
+    let finding = say(scene, finding, what, |_, galera| of(galera)).plugin(&scene.status_command());
     (!names.is_empty()).then(|| finding.about(names))
 }
 
@@ -89,7 +89,7 @@ fn flow_control(scene: &Scene) -> Option<Finding> {
             })
         },
     );
-    is_active.then(|| finding.plugin("status"))
+    is_active.then(|| finding.plugin(&scene.status_command()))
 }
 
 fn paused(scene: &Scene) -> Option<Finding> {
@@ -215,8 +215,6 @@ pub(in crate::decide::verdict) fn mixed_versions(
             &server.version.text,
         );
     }
-    Some(finding.kubectl(&format!(
-        "rollout status statefulset/{}",
-        scene.seen.target.name
-    )))
+    // Not `rollout status`: it fails with the strategy OnDelete, which mariadb-operator uses.
+    Some(finding.kubectl(&format!("describe statefulset {}", scene.seen.target.name)))
 }

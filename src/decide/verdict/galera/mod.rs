@@ -181,7 +181,7 @@ fn sets(scene: &Scene) -> Vec<Finding> {
                 view(galera)
             ))
         });
-        found.push(finding.plugin("status"));
+        found.push(finding.plugin(&scene.status_command()));
     }
     found
 }

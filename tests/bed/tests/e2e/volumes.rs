@@ -1,11 +1,12 @@
 //! `pvc …` on volumes that real servers left, and on file systems that really grow.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
-use bed::testing::run::{Ended, wait_until};
+use bed::testing::run::{Ended, output, wait_until};
 use bed::testing::writers::{Target, Writers};
 use mysql::prelude::Queryable;
 use serde_json::Value;
@@ -329,6 +330,7 @@ pub fn expanded(stage: &Stage) -> Result<()> {
         "{}",
         done.stdout
     );
+    replace_stateful_set_as_printed(stage, &done.stdout)?;
     for (ordinal, before) in (0..).zip(before) {
         let after = file_system(stage, ordinal)?;
         ensure!(
@@ -352,6 +354,47 @@ pub fn expanded(stage: &Stage) -> Result<()> {
         "MDB759",
     )?;
     stage.cluster.wait_healthy(SOON).map(drop)
+}
+
+/// Pastes the commands that `pvc expand` has printed into a shell. The claim template must have the
+/// new size afterwards, and the pods must be the same.
+fn replace_stateful_set_as_printed(stage: &Stage, printed: &str) -> Result<()> {
+    let pod_uids = || -> Result<Vec<String>> {
+        Ok(stage
+            .cluster
+            .pods()?
+            .into_iter()
+            .map(|pod| pod.uid)
+            .collect())
+    };
+    let uids_before = pod_uids()?;
+
+    let kubectl = stage.cluster.bed.kubectl(&[]);
+    let words = std::iter::once(kubectl.get_program()).chain(kubectl.get_args());
+    let words: Vec<String> = words.map(|word| format!("'{}'", word.display())).collect();
+    let mut script = vec![format!("kubectl() {{ {} \"$@\"; }}", words.join(" "))];
+    let lines = printed.lines().filter_map(|line| line.strip_prefix("  → "));
+    script.extend(lines.map(str::to_owned));
+
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-ec", &script.join("\n")])
+        .current_dir(&stage.folder);
+    output(shell, "", SOON)?;
+
+    let set = stage.cluster.get("statefulset/db")?;
+    let requests = &set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"];
+    ensure!(
+        requests["storage"] == "1Gi",
+        "the claim template requests {requests}"
+    );
+    wait_until("the new StatefulSet has adopted its pods", SOON, || {
+        let status = &stage.cluster.get("statefulset/db")?["status"];
+        ensure!(status["readyReplicas"] == 3, "{status}");
+        Ok(())
+    })?;
+    ensure!(pod_uids()? == uids_before, "a pod was replaced");
+    Ok(())
 }
 
 /// KiB of the file system of the data directory, as the pod sees it.

@@ -1,0 +1,59 @@
+//! The commands that change the size in a claim template, which is immutable in a StatefulSet.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::decide::finding::NextCommand;
+use crate::model::quantity::Quantity;
+use crate::model::snapshot::Snapshot;
+
+use super::data_template;
+
+/// An entry of `spec.volumeClaimTemplates`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimTemplate {
+    index: usize,
+    name: String,
+}
+
+impl ClaimTemplate {
+    /// The template that provides the data directory.
+    #[must_use]
+    pub fn of_data(seen: &Snapshot) -> Option<Self> {
+        let name = data_template(seen)?.to_owned();
+        let templates = &seen.objects.stateful_set.claim_templates;
+        let index = templates.iter().position(|template| *template == name)?;
+        Some(Self { index, name })
+    }
+
+    /// Saves the StatefulSet `set`, changes the size in a copy, and replaces the StatefulSet by that
+    /// copy while its pods keep running.
+    ///
+    /// A shell runs all pasted lines, even if one fails. A line that fails leaves an empty file, and
+    /// `replace`, unlike `delete` followed by `create`, then deletes nothing. The files are not
+    /// called `NAME.yaml`, which is likely to be the user's own manifest.
+    #[must_use]
+    pub fn resize_commands(&self, set: &str, size: &Quantity) -> Vec<NextCommand> {
+        let saved = format!("statefulset-{set}-before-{size}.yaml");
+        let resized = format!("statefulset-{set}-with-{size}.yaml");
+
+        let template = format!("/spec/volumeClaimTemplates/{}", self.index);
+        let patch = json!([
+            {"op": "test", "path": format!("{template}/metadata/name"), "value": self.name},
+            {
+                "op": "replace",
+                "path": format!("{template}/spec/resources/requests/storage"),
+                "value": size.to_string(),
+            },
+        ]);
+
+        vec![
+            NextCommand::kubectl_to_file(&format!("get statefulset {set} -o yaml"), &saved),
+            NextCommand::kubectl_to_file(
+                &format!("patch --local -f {saved} --type=json -p {patch} -o yaml"),
+                &resized,
+            ),
+            NextCommand::kubectl(&format!("replace --force --cascade=orphan -f {resized}")),
+        ]
+    }
+}
