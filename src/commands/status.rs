@@ -61,10 +61,14 @@ pub fn run(
         } else {
             Scope::Namespace(api.namespace())
         };
-        let fleet = observe::fleet(&api, scope, args.selector.as_deref(), depth, |seen| {
+        let mut fleet = observe::fleet(&api, scope, args.selector.as_deref(), depth, |seen| {
             printer.value(&judged(seen))
         })
         .await?;
+        // The table of several clusters prints no commands.
+        if let [only] = fleet.clusters.as_mut_slice() {
+            observe::nodes_of_waiting_pods(&api, only, depth).await;
+        }
         fleet
             .unmade
             .iter()

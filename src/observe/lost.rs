@@ -17,6 +17,17 @@ pub async fn nodes_of_claims(api: &Api, seen: &mut Snapshot, depth: Depth) {
     locality(api, seen).await;
 }
 
+/// The same, only if a pod cannot be scheduled: its volume may be on a node that is gone.
+pub async fn nodes_of_waiting_pods(api: &Api, seen: &mut Snapshot, depth: Depth) {
+    let mut pods = seen
+        .members
+        .values()
+        .filter_map(|member| member.pod.as_ref());
+    if pods.any(|pod| pod.unscheduled.is_some()) {
+        nodes_of_claims(api, seen, depth).await;
+    }
+}
+
 /// Adds to each PVC of a node that is down whether its volume is on the disk of that node.
 async fn locality(api: &Api, seen: &mut Snapshot) {
     let affected = seen

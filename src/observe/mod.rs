@@ -42,7 +42,7 @@ pub use datadirs::{catch, datadirs, homes, in_logs};
 pub use depth::{Depth, within};
 pub use extras::add_node;
 pub use fleet::{Fleet, clusters, fleet};
-pub use lost::nodes_of_claims;
+pub use lost::{nodes_of_claims, nodes_of_waiting_pods};
 
 use extras::Extras;
 use journals::Journals;
@@ -86,6 +86,7 @@ pub async fn found(api: &Api, name: &TargetName, depth: Depth) -> Result<Found, 
     let mut found = found?;
     if let Found::Cluster(seen) = &mut found {
         journals.share(seen);
+        Box::pin(nodes_of_waiting_pods(api, seen, depth)).await;
     }
     match (&found, name) {
         (Found::Cluster(seen), _) => is_of_kind(name, seen)?,

@@ -40,6 +40,7 @@ pub mod journal;
 pub mod learned;
 pub mod manager;
 pub mod memo;
+mod next_step;
 pub mod pacing;
 pub mod plan;
 mod preflight;

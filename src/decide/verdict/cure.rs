@@ -1,117 +1,218 @@
-//! The commands of this plugin that solve a finding. They are printed before all others that a finding suggests.
+//! The commands that a finding prints. Those that repair it come first, then those that show more.
+//!
+//! A command is printed only where it can succeed. If another finding has to be solved first, the
+//! commands of that one are printed instead.
 
-use crate::decide::finding::{Finding, NextCommand};
-use crate::decide::rules::{galera as cluster, kubernetes, managers, replication, storage};
-use crate::decide::volumes::data_template;
+mod replication;
+
+use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
+use crate::decide::rules::{galera as cluster, kubernetes, managers, start, storage};
+use crate::decide::volumes::{data_template, members};
+use crate::model::names::Ordinal;
+use crate::model::operator::ClusterMode;
 use crate::model::quantity::Quantity;
-use crate::model::topology::{Primary, Topology};
 
 use super::galera;
-use super::replication::gtids::lost;
-use crate::decide::verdict::scene::Scene;
-
-/// There is no primary component, and one has to be bootstrapped.
-const BOOTSTRAP: &[&str] = &[
-    cluster::NO_PRIMARY.code,
-    cluster::ALL_DOWN.code,
-    cluster::LIMBO.code,
-    cluster::NEEDS_RECOVERY.code,
-];
-
-/// The member needs an SST from the others. If none of them is Primary, there is no donor.
-const COPY: &[&str] = &[
-    cluster::STATE_DIFFERS.code,
-    cluster::ZOMBIE.code,
-    cluster::INCONSISTENT.code,
-    cluster::GVWSTATE_BROKEN.code,
-    cluster::HISTORIES_ON_DISK.code,
-];
-
-/// The replica needs a copy of another server.
-const RENEW: &[&str] = &[
-    replication::PURGED.code,
-    replication::DIVERGED.code,
-    replication::OUT_OF_ORDER.code,
-    replication::DUPLICATE_KEY.code,
-    replication::ROW_MISSING.code,
-    replication::ERRANT.code,
-];
-
-/// The replica has to replicate from the primary.
-const ATTACH: &[&str] = &[
-    replication::WRONG_SOURCE.code,
-    replication::NOT_REPLICATING.code,
-];
+use super::scene::Scene;
 
 const GIB: u128 = 1 << 30;
 
-/// Puts them first.
-pub(super) fn name(scene: &Scene, finding: &mut Finding) {
-    let cures = commands(scene, finding);
-    let found = std::mem::take(&mut finding.next);
-    finding.next = cures
-        .iter()
-        .map(|line| NextCommand::Plugin(line.split(' ').map(str::to_owned).collect()))
-        .collect();
-    finding.next.extend(found);
-}
-
-fn commands(scene: &Scene, finding: &Finding) -> Vec<String> {
-    let (name, code) = (&scene.seen.target.name, finding.rule.code);
-    if BOOTSTRAP.contains(&code) || (COPY.contains(&code) && !galera::has_primary(scene)) {
-        vec![format!("galera recover {name}")]
-    } else if COPY.contains(&code) {
-        finding
-            .pods
-            .iter()
-            .map(|pod| format!("rebuild {pod}"))
-            .collect()
-    } else if RENEW.contains(&code) || ATTACH.contains(&code) {
-        replicas(scene, finding)
-    } else if code == cluster::SAFE_TWICE.code {
-        vec![format!("galera grastate {name}")]
-    } else if code == managers::SUSPENDED.code {
-        vec![format!("unsuspend {name}")]
-    } else if code == managers::OLD_CLAIMS.code {
-        vec![format!("pvc list {name}"), format!("pvc prune {name}")]
-    } else if code == kubernetes::SCALED_TO_ZERO.code && finding.next.is_empty() {
-        vec![format!("start {name}")]
-    } else if [storage::VOLUME_FILLING.code, storage::VOLUME_FULL.code].contains(&code) {
-        larger(scene, finding)
-            .map(|size| format!("pvc expand {name} --size {size}"))
-            .into_iter()
-            .collect()
-    } else {
-        Vec::new()
+/// Completes the commands of all findings, which are sorted by severity.
+pub(super) fn add_commands(scene: &Scene, findings: &mut [Finding]) {
+    for finding in findings.iter_mut() {
+        finding.next.splice(0..0, repair_commands(scene, finding));
     }
-}
 
-/// Without a primary in this StatefulSet, there is no server to copy or to follow.
-fn replicas(scene: &Scene, finding: &Finding) -> Vec<String> {
-    let Topology::Replication {
-        primary: Primary::Pod(primary),
-    } = scene.topology
-    else {
-        return Vec::new();
-    };
-    let (name, primary) = (&scene.seen.target.name, scene.pod_name(primary));
-    // The replicas have the only good copies.
-    if let Topology::Replication {
-        primary: Primary::Pod(primary),
-    } = scene.topology
-        && !lost(scene.seen, primary).is_empty()
+    let with_own_commands = findings.to_vec();
+    for finding in findings
+        .iter_mut()
+        .filter(|finding| finding.next.is_empty())
     {
-        return Vec::new();
+        if finding.rule.severity == Severity::Error {
+            finding.next = commands_of_cause(finding, &with_own_commands)
+                .unwrap_or_else(|| vec![describe_subject(scene, finding)]);
+        }
+        let explain = NextCommand::plugin(&format!("explain {}", finding.rule.code));
+        finding.next.push(explain);
     }
-    if ATTACH.contains(&finding.rule.code) && scene.seen.objects.manager.operator().is_none() {
-        return vec![format!("switchover {name} --to {primary}")];
+
+    continue_operation_first(findings);
+}
+
+fn repair_commands(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
+    let name = &scene.seen.target.name;
+    let plugin = |verb: &str| vec![NextCommand::plugin(&format!("{verb} {name}"))];
+    let cause = finding.reason.as_ref().and_then(|reason| reason.rule);
+
+    match *cause.unwrap_or(finding.rule) {
+        cluster::NO_PRIMARY | cluster::ALL_DOWN | cluster::LIMBO | cluster::NEEDS_RECOVERY => {
+            plugin("galera recover")
+        }
+        cluster::STATE_DIFFERS
+        | cluster::ZOMBIE
+        | cluster::INCONSISTENT
+        | cluster::GVWSTATE_BROKEN
+        | cluster::HISTORIES_ON_DISK
+        | cluster::HALF_COPY
+        | cluster::DISTRUSTED => {
+            if galera::has_primary(scene) {
+                rebuild_each(&finding.pods)
+            } else {
+                plugin("galera recover")
+            }
+        }
+        cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS => {
+            rebuild_lone_side(scene).map_or_else(|| plugin("galera grastate"), |it| vec![it])
+        }
+        cluster::SAFE_TWICE => plugin("galera grastate"),
+        cluster::ZERO_UUID => plugin("verify-data"),
+        cluster::BOOTSTRAP_IN_TEMPLATE => {
+            vec![NextCommand::kubectl(&format!("edit statefulset {name}"))]
+        }
+
+        kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => {
+            vec![start_unrecorded(scene)]
+        }
+        kubernetes::SERVER_HANGS => restart_hung_server(scene, finding).into_iter().collect(),
+        kubernetes::NODE_UNRESPONSIVE | kubernetes::NODE_NOT_READY | kubernetes::NODE_GONE => {
+            replication::fail_over_from(scene, finding)
+                .into_iter()
+                .collect()
+        }
+        kubernetes::UNSCHEDULABLE => replace_lost_volumes(scene, finding),
+        start::DATA_CORRUPT if can_be_copied(scene, finding) => rebuild_each(&finding.pods),
+
+        storage::VOLUME_FILLING | storage::VOLUME_FULL | start::DISK_FULL => larger(scene, finding)
+            .map(|size| NextCommand::plugin(&format!("pvc expand {name} --size {size}")))
+            .into_iter()
+            .collect(),
+        managers::SUSPENDED => plugin("unsuspend"),
+        managers::OLD_CLAIMS => [plugin("pvc list"), plugin("pvc prune")].concat(),
+
+        _ => replication::repair_commands(scene, finding),
     }
-    finding
-        .pods
-        .iter()
-        .filter(|pod| **pod != primary)
-        .map(|pod| format!("rebuild {pod}"))
+}
+
+fn has_plugin_command(finding: &Finding) -> bool {
+    let mut commands = finding.next.iter();
+    commands.any(|command| matches!(command, NextCommand::Plugin(_)))
+}
+
+/// For a StatefulSet that another client has scaled to 0. Only the volumes show whether it is a
+/// Galera cluster: `galera recover` reads them, and prints how to start any other kind.
+fn start_unrecorded(scene: &Scene) -> NextCommand {
+    let name = &scene.seen.target.name;
+    let declared_mode = scene.seen.objects.manager.view().map(|view| view.spec.mode);
+
+    NextCommand::plugin(&match (declared_mode, members(scene.seen)) {
+        (Some(ClusterMode::Galera), _) => format!("galera recover {name}"),
+        (None, Some(count @ 2..)) => format!("galera recover {name} --replicas {count}"),
+        _ => format!("start {name}"),
+    })
+}
+
+fn rebuild_each(pods: &[String]) -> Vec<NextCommand> {
+    let rebuild = |pod| NextCommand::plugin(&format!("rebuild {pod}"));
+    pods.iter().map(rebuild).collect()
+}
+
+fn ordinals_of<'a>(scene: &'a Scene, finding: &'a Finding) -> impl Iterator<Item = Ordinal> + 'a {
+    let pods = finding.pods.iter();
+    pods.filter_map(|pod| Ordinal::of_pod(&scene.seen.target.name, pod))
+}
+
+/// Whether another server has the data that the pods of this finding should have.
+fn can_be_copied(scene: &Scene, finding: &Finding) -> bool {
+    galera::has_primary(scene)
+        || replication::running_primary(scene)
+            .is_some_and(|primary| ordinals_of(scene, finding).all(|ordinal| ordinal != primary))
+}
+
+/// In a split brain, the rebuild of a single member that faces a larger component. It names the
+/// loss and refuses until the user accepts it.
+fn rebuild_lone_side(scene: &Scene) -> Option<NextCommand> {
+    let mut sides = scene.groups.split_brain();
+    sides.sort_by_key(|side| side.ordinals.len());
+    let [smaller, larger] = sides[..] else {
+        return None;
+    };
+
+    let pod = scene.pod_name(*smaller.ordinals.first()?);
+    (smaller.ordinals.len() == 1 && larger.ordinals.len() > 1)
+        .then(|| NextCommand::plugin(&format!("rebuild {pod}")))
+}
+
+/// Not offered if the data would be deleted together with the pod.
+fn restart_hung_server(scene: &Scene, finding: &Finding) -> Option<NextCommand> {
+    let ordinal = ordinals_of(scene, finding).next()?;
+    let (name, pod) = (&scene.seen.target.name, scene.pod_name(ordinal));
+    (scene.seen.lost_with_pod(ordinal).is_none())
+        .then(|| NextCommand::plugin(&format!("restart {name} --pod {pod}")))
+}
+
+/// For pods that wait for a volume on the disk of a node that is down.
+fn replace_lost_volumes(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
+    let claims = scene
+        .seen
+        .objects
+        .claims
+        .known()
+        .map_or(&[][..], Vec::as_slice);
+    let waits_for_lost_volume = |ordinal: &Ordinal| {
+        let own = scene.pod(*ordinal).map_or(&[][..], |pod| &pod.claims);
+        claims.iter().any(|claim| {
+            own.contains(&claim.name)
+                && claim.is_local == Some(true)
+                && scene.seen.is_node_down(claim)
+        })
+    };
+
+    ordinals_of(scene, finding)
+        .filter(|ordinal| can_be_copied(scene, finding) && waits_for_lost_volume(ordinal))
+        .map(|ordinal| format!("rebuild {} --new-volume", scene.pod_name(ordinal)))
+        .map(|line| NextCommand::plugin(&line))
         .collect()
+}
+
+/// Errors that follow from another error, or that cannot be repaired before it.
+const CONSEQUENCES: &[&Rule] = &[&kubernetes::NO_SERVER_RUNS, &cluster::NO_PRIMARY_SEEN];
+
+/// The commands of the error that has to be solved before this one, preferably on the same pod.
+fn commands_of_cause(finding: &Finding, findings: &[Finding]) -> Option<Vec<NextCommand>> {
+    if !CONSEQUENCES.contains(&finding.rule) && !replication::depends_on_others(finding.rule) {
+        return None;
+    }
+
+    let shares_pod = |other: &Finding| other.pods.iter().any(|pod| finding.pods.contains(pod));
+    findings
+        .iter()
+        .filter(|other| other.rule.severity == Severity::Error || other.rule.is_unseen())
+        .filter(|other| other.rule.severity > Severity::Info && !other.next.is_empty())
+        .min_by_key(|other| !shares_pod(other))
+        .map(|cause| cause.next.clone())
+}
+
+/// For an error that has to be corrected in the configuration: shows where that comes from.
+fn describe_subject(scene: &Scene, finding: &Finding) -> NextCommand {
+    let pod = ordinals_of(scene, finding).find_map(|ordinal| scene.pod(ordinal));
+    NextCommand::kubectl(&pod.map_or_else(
+        || format!("describe statefulset {}", scene.seen.target.name),
+        |pod| format!("describe pod {}", pod.name),
+    ))
+}
+
+/// An unfinished operation explains most other findings, and every other operation is refused
+/// until it ends. So the first finding begins with its command.
+fn continue_operation_first(findings: &mut [Finding]) {
+    let Some((first, others)) = findings.split_first_mut() else {
+        return;
+    };
+    let unfinished = others
+        .iter()
+        .find(|it| it.rule == &kubernetes::OPERATION_UNFINISHED);
+    if let Some(unfinished) = unfinished {
+        first.next.splice(0..0, unfinished.next.iter().cloned());
+    }
 }
 
 /// One and a half times the size of the largest data volume of these pods, in whole GiB. `None`: no claim template provides it.

@@ -83,26 +83,15 @@ pub fn verdict(seen: &Snapshot) -> Verdict {
     findings.extend(unseen::findings(&scene));
     findings.extend(managers::ready_lies(&scene, &findings));
     let mut findings = joined(start::explained(&scene, findings));
-    findings
-        .iter_mut()
-        .for_each(|finding| cure::name(&scene, finding));
-    for finding in findings
-        .iter_mut()
-        .filter(|finding| finding.next.is_empty())
-    {
-        finding.next.push(NextCommand::Plugin(vec![
-            "explain".to_owned(),
-            finding.rule.code.to_owned(),
-        ]));
-    }
-    findings
-        .iter_mut()
-        .flat_map(|finding| &mut finding.next)
-        .for_each(|command| name_container(&scene, command));
     findings.sort_by(|a, b| {
         let rank = |finding: &Finding| (Reverse(weight(finding.rule)), finding.rule.code);
         (rank(a), &a.pods).cmp(&(rank(b), &b.pods))
     });
+    cure::add_commands(&scene, &mut findings);
+    findings
+        .iter_mut()
+        .flat_map(|finding| &mut finding.next)
+        .for_each(|command| name_container(&scene, command));
     let state = state(&scene, &findings);
     Verdict {
         state,

@@ -42,7 +42,7 @@ impl Refused {
             message: refusal.summary.clone(),
             evidence: refusal.because.clone(),
             next: refusal
-                .by_hand
+                .next_commands(&target.name)
                 .iter()
                 .map(|command| flags.line(command, &target.namespace))
                 .collect(),

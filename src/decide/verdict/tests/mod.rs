@@ -148,6 +148,22 @@ fn findings_have_evidence_and_a_next_command() {
     }
 }
 
+#[test]
+fn explain_is_never_the_only_command_of_an_error() {
+    for case in all_cases() {
+        let mut seen = (case.base)();
+        (case.hit)(&mut seen);
+
+        for finding in verdict(&seen).findings {
+            let leads_on = finding.next.iter().any(|command| !command.is_explain());
+            assert!(
+                leads_on || finding.rule.severity < Severity::Error,
+                "{finding:?}"
+            );
+        }
+    }
+}
+
 fn member_of(seen: &mut Snapshot, ordinal: u32) -> &mut Member {
     seen.members.get_mut(&Ordinal(ordinal)).unwrap()
 }
