@@ -13,6 +13,8 @@ pub struct Galera {
     incarnations: u32,
     /// Members without a quorum form the component again when all of the last one are back.
     pub reunites: bool,
+    /// Rows that were acknowledged so far. Each has its number as its key.
+    acknowledged: u64,
 }
 
 /// One member, running or not.
@@ -39,6 +41,8 @@ struct Node {
     empty: bool,
     /// SSTs that it got.
     copies: u32,
+    /// The keys of the rows on its volume.
+    rows: BTreeSet<u64>,
     forced: BTreeMap<String, String>,
 }
 
@@ -84,6 +88,7 @@ impl Galera {
             members: BTreeMap::new(),
             incarnations: 0,
             reunites: false,
+            acknowledged: 0,
         };
         let all: BTreeSet<u32> = ordinals.into_iter().collect();
         for ordinal in &all {
@@ -108,6 +113,7 @@ impl Galera {
                     marked: false,
                     empty: false,
                     copies: 0,
+                    rows: BTreeSet::new(),
                     forced: BTreeMap::new(),
                 },
             );
@@ -143,6 +149,7 @@ impl Galera {
             marked: true,
             empty: false,
             copies: 0,
+            rows: BTreeSet::new(),
             forced: BTreeMap::new(),
         };
         self.members.insert(ordinal, node);
@@ -292,9 +299,17 @@ impl Galera {
             view.primary,
             "a member outside of a Primary component takes no writes"
         );
+        let rows = self.acknowledged..self.acknowledged + transactions;
+        self.acknowledged = rows.end;
         for member in view.members {
             self.node(member).seqno += transactions;
+            self.node(member).rows.extend(rows.clone());
         }
+    }
+
+    /// The keys of the rows on the volume of a member. Each transaction writes one.
+    pub fn rows(&self, ordinal: u32) -> &BTreeSet<u64> {
+        &self.members[&ordinal].rows
     }
 
     /// Sets a status variable of one member, for moments that do not come from events.
@@ -406,8 +421,14 @@ impl Galera {
             .find(|ordinal| here.contains(ordinal))
             .expect("a majority is here");
         let (history, seqno) = (self.members[donor].history, self.members[donor].seqno);
+        let rows = self.members[donor].rows.clone();
         for newcomer in here.difference(survivors) {
             let node = self.node(*newcomer);
+            // An SST replaces the data. IST only adds to it, whatever the member has of its own.
+            if node.history != history || node.seqno > seqno {
+                node.rows.clear();
+            }
+            node.rows.extend(&rows);
             (node.history, node.seqno) = (history, seqno);
             node.forced.clear();
             if std::mem::take(&mut node.empty) {
@@ -542,6 +563,7 @@ impl Galera {
 
     /// A new volume in the place of the old one.
     pub fn wipe(&mut self, ordinal: u32) {
+        self.node(ordinal).rows.clear();
         self.node(ordinal).marked = true;
     }
 

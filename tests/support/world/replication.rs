@@ -36,6 +36,8 @@ pub struct Server {
     binlog: BTreeMap<(u32, u32), u64>,
     /// What came from a source.
     applied: BTreeMap<u32, (u32, u64)>,
+    /// The rows on its volume, by server id and sequence of the transaction that wrote each.
+    rows: BTreeSet<(u32, u64)>,
 }
 
 /// The source of a replica, and the state of its threads.
@@ -115,6 +117,7 @@ impl Replication {
                 semi_sync_timeout_ms: None,
                 binlog: BTreeMap::new(),
                 applied: BTreeMap::new(),
+                rows: BTreeSet::new(),
             };
             (ordinal, server)
         });
@@ -168,6 +171,7 @@ impl Replication {
         (server.running, server.read_only, server.channel) = (false, true, None);
         server.binlog.clear();
         server.applied.clear();
+        server.rows.clear();
     }
 
     /// A server on a copy of another one's data: its binary log begins anew.
@@ -185,6 +189,7 @@ impl Replication {
             read_only: true,
             channel: donor.channel.clone().or(own),
             semi_sync_timeout_ms: donor.semi_sync_timeout_ms,
+            rows: donor.rows.clone(),
             binlog: BTreeMap::new(),
             applied: newest.map_or_else(
                 || donor.applied.clone(),
@@ -213,6 +218,7 @@ impl Replication {
             semi_sync_timeout_ms,
             binlog,
             applied,
+            rows: self.servers[&of].rows.clone(),
         };
         self.servers.insert(ordinal, copy);
     }
@@ -236,7 +242,9 @@ impl Replication {
             self.servers[&source].binlog.clone(),
             self.servers[&source].newest(),
         );
+        let rows = self.servers[&source].rows.clone();
         let replica = self.server(ordinal);
+        replica.rows.extend(rows);
         for (writer, sequence) in binlog {
             let own = replica.binlog.entry(writer).or_default();
             *own = sequence.max(*own);
@@ -277,7 +285,14 @@ impl Replication {
         }
         for server in reached {
             self.server(server).binlog.insert((0, id), sequence);
+            let rows = (0..transactions).map(|back| (id, sequence - back));
+            self.server(server).rows.extend(rows);
         }
+    }
+
+    /// The rows on the volume of a server, by server id and sequence. Each transaction writes one.
+    pub fn rows(&self, ordinal: u32) -> &BTreeSet<(u32, u64)> {
+        &self.servers[&ordinal].rows
     }
 
     fn follower_of(&self, sources: &BTreeSet<u32>) -> Option<u32> {
