@@ -17,6 +17,7 @@ mod hold;
 mod left;
 mod operated;
 mod operator;
+mod outside;
 mod primary_move;
 mod rebuild;
 mod recover;

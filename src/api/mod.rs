@@ -28,6 +28,7 @@ pub mod flags;
 pub mod groups;
 pub mod log;
 pub mod names;
+pub mod neighbours;
 pub mod objects;
 pub mod outside;
 pub mod pod_log;

@@ -96,6 +96,12 @@ impl Hands<'_> {
                     ..Learned::default()
                 });
             }
+            Action::ReadOutside { sets } => {
+                return Ok(Learned {
+                    outside: Box::pin(self.read_outside_volumes(seen, sets)).await,
+                    ..Learned::default()
+                });
+            }
             Action::Recover { datadirs } => {
                 let positions = self.recover(set, datadirs, dry_run).await?;
                 return Ok(Learned {

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use crate::api::Api;
 use crate::api::objects::get_whole_stateful_set;
-use crate::decide::election::{Election, ElectionOutcome, elect, exit};
+use crate::decide::election::outside::assess_elected;
+use crate::decide::election::{Election, ElectionOutcome, NoElectionReason, elect, exit};
 use crate::decide::helper::{Helper, HelperPlan, Template, inspections, recoveries, unread};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::fact::{Fact, Why};
 use crate::model::names::{Ordinal, Target};
+use crate::model::outside::OutsideVolume;
 use crate::model::recovered::Recovered;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
@@ -79,6 +81,28 @@ pub enum HelpersNotCreated {
 /// # Errors
 /// The StatefulSet or its pods could not be read; it is no Galera cluster, or not of the kind in the given name.
 pub async fn run(
+    api: &Api,
+    target: &Target,
+    options: Options<'_>,
+    helpers: &Helpers<'_>,
+    agree: impl AsyncFnMut(&[Helper]) -> Consent,
+) -> Result<GrastateReport, Failure> {
+    let mut report = Box::pin(read_stateful_set(api, target, options, helpers, agree)).await?;
+    if !matches!(report.election.outcome, ElectionOutcome::Elected { .. }) {
+        return Ok(report);
+    }
+
+    *report.seen.outside = Box::pin(observe::outside_members(api, target, options.depth)).await?;
+    let conflicts = assess_elected(&report.seen, &report.election).conflicts;
+    if !conflicts.is_empty() {
+        let reason = NoElectionReason::OutsideMembers(conflicts);
+        report.election.outcome = ElectionOutcome::Refused(vec![reason]);
+    }
+    Ok(report)
+}
+
+/// [`run`] without regard to members outside of the StatefulSet.
+pub(super) async fn read_stateful_set(
     api: &Api,
     target: &Target,
     options: Options<'_>,
@@ -195,6 +219,14 @@ fn refuse_others(seen: &Snapshot) -> Result<(), Failure> {
 }
 
 impl GrastateReport {
+    pub(super) fn outside_volume(&self, ordinal: Ordinal) -> OutsideVolume {
+        let member = self.seen.members.get(&ordinal);
+        match member.zip(self.election.candidates.get(&ordinal)) {
+            Some((member, candidate)) => candidate.as_outside_volume(member.files.known().ok()),
+            None => OutsideVolume::Unread("its PVC was deleted".to_owned()),
+        }
+    }
+
     fn elect(&mut self) {
         self.election = elect(&self.seen, &self.recovered);
     }

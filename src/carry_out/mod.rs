@@ -11,6 +11,7 @@ mod in_pod;
 pub mod journal;
 mod operated_primary;
 pub mod operation;
+mod outside;
 mod pods;
 pub mod prepare;
 mod relay_log;

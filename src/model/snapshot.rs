@@ -12,6 +12,7 @@ use super::kubernetes::{Claim, EndpointSlice, Event, Node, NodeReady, Pod, Servi
 use super::manager::Manager;
 use super::names::{Ordinal, Target};
 use super::operator::BackupKind;
+use super::outside::Outside;
 use super::recovered::LastStart;
 use super::server::Server;
 use super::source::address_in;
@@ -37,6 +38,9 @@ pub struct Snapshot {
     /// Only operations on PVCs read these.
     #[serde(skip)]
     pub storage: Box<VolumeFacts>,
+    /// Only commands that may bootstrap a Galera cluster read this, while no member is Primary.
+    #[serde(skip)]
+    pub outside: Box<Outside>,
 }
 
 /// What the API server returned. Everything except the StatefulSet is optional: without a permission it is unknown.

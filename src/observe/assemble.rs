@@ -52,6 +52,7 @@ pub fn snapshot(set: StatefulSet, pods: Vec<Pod>, taken: Timestamp) -> Snapshot 
         last_starts: BTreeMap::new(),
         failed_starts: Vec::new(),
         storage: Box::default(),
+        outside: Box::default(),
     }
 }
 

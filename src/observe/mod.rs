@@ -21,6 +21,7 @@ mod logs;
 mod lost;
 mod manager;
 mod members;
+mod outside;
 mod server;
 mod unmade;
 
@@ -43,6 +44,7 @@ pub use depth::{Depth, within};
 pub use extras::add_node;
 pub use fleet::{Fleet, clusters, fleet};
 pub use lost::{nodes_of_claims, nodes_of_waiting_pods};
+pub use outside::outside_members;
 
 use extras::Extras;
 use journals::Journals;

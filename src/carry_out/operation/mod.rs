@@ -20,6 +20,7 @@ use crate::decide::operation::primary_move::needs_logs;
 use crate::decide::operation::task::Task;
 use crate::failure::{Failure, Kind};
 use crate::model::fact::Why;
+use crate::model::galera::Groups;
 use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, Depth};
@@ -131,6 +132,11 @@ pub async fn check_for(
     match goal {
         Goal::Prune => Box::pin(observe::storage::for_deletion(api, &mut seen, depth)).await,
         Goal::Expand => Box::pin(observe::storage::for_expansion(api, &mut seen)).await?,
+        Goal::Start | Goal::Recover | Goal::Bootstrap
+            if Groups::of(&seen).primaries().next().is_none() =>
+        {
+            *seen.outside = Box::pin(observe::outside_members(api, target, depth)).await?;
+        }
         _ => {}
     }
     Ok(seen)

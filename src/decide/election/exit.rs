@@ -3,6 +3,7 @@
 use crate::failure::Exit;
 use crate::model::fact::Why;
 
+use super::outside::ConflictKind;
 use super::{ElectionOutcome, NoElectionReason};
 
 /// 0: a member is elected, or none is needed. 5: enough is known, and none may be elected. Otherwise a required fact is unknown: 8 if a
@@ -13,6 +14,10 @@ pub fn exit(outcome: &ElectionOutcome) -> Exit {
         return Exit::Ok;
     };
     let settled = |reason: &NoElectionReason| {
+        if let NoElectionReason::OutsideMembers(conflicts) = reason {
+            let mut kinds = conflicts.iter().map(|conflict| &conflict.kind);
+            return kinds.any(|kind| matches!(kind, ConflictKind::Primary { .. }));
+        }
         matches!(
             reason,
             NoElectionReason::Histories(_)

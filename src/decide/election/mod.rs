@@ -6,6 +6,7 @@
 mod candidate;
 mod exit;
 mod operator;
+pub mod outside;
 #[cfg(test)]
 mod properties;
 #[cfg(test)]
@@ -24,6 +25,7 @@ use crate::model::recovered::Recovered;
 use crate::model::snapshot::Snapshot;
 
 use candidate::{Participant, Participants};
+use outside::Conflict;
 
 pub use candidate::{At, Bar, Candidate, CandidateLoss, PositionSource, ReportedPosition, Trust};
 pub use exit::exit;
@@ -73,6 +75,8 @@ pub enum NoElectionReason {
     },
     /// No data directory is complete.
     NoneComplete,
+    /// Members outside of the StatefulSet may be Primary, or have later data.
+    OutsideMembers(Vec<Conflict>),
 }
 
 /// The election among all members of the snapshot. `recovered`: the results of position recovery, where it was run.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::decide::helper::StateChange;
 use crate::model::backup::Dump;
 use crate::model::kubernetes::{RoleLabel, StatefulSet};
-use crate::model::names::Ordinal;
+use crate::model::names::{Ordinal, Target};
 use crate::model::operator::Steering;
 
 use super::replace::files::{FileAction, RestoreVolumes};
@@ -113,6 +113,8 @@ pub enum Action {
     DeletePods { ordinals: Vec<Ordinal> },
     /// Reads everything that is known of the data directories of stopped members, also with helper pods.
     Read { ordinals: Vec<Ordinal> },
+    /// Reads the volumes of other StatefulSets of the same Galera cluster (safety A11).
+    ReadOutside { sets: Vec<Target> },
     /// Runs position recovery in these data directories (safety A4).
     Recover { datadirs: BTreeMap<Ordinal, String> },
     /// Notes the bootstrap node and the state UUID in the journal.
@@ -395,6 +397,10 @@ impl Action {
             | Self::Read { .. }
             | Self::TryStart { .. }
             | Self::Try { .. } => READ,
+            Self::ReadOutside { .. } => Nature {
+                tested: false,
+                ..READ
+            },
             // It writes no more than any start of the server does.
             Self::Recover { .. } => Nature {
                 changes: false,

@@ -8,7 +8,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::action::{Action, Range};
-use super::gates::{LEAVE, galera, leaving, together, wait};
+use super::gates::{LEAVE, galera, leaving, together_with_outsiders, wait};
 use super::memo::Memo;
 use super::plan::{Decision, Step};
 use super::stopped::BootstrapNode;
@@ -35,7 +35,7 @@ pub(super) fn progress(
             galera.status.cluster_state_uuid
         });
     Some(
-        match together(seen, &BTreeSet::from([bootstrap_node.ordinal]), history) {
+        match together_with_outsiders(seen, &BTreeSet::from([bootstrap_node.ordinal]), history) {
             Ok(()) => Decision::Done,
             Err(why) => wait(why, LEAVE),
         },

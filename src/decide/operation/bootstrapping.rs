@@ -20,7 +20,7 @@ use crate::model::wsrep::ClusterStatus;
 use super::action::{Action, Range};
 use super::alone::{self, is_alone};
 use super::bootstrap::bootstrap_name;
-use super::gates::{AGREE, JOIN, LEAVE, galera, leaving, together_or_arbitrated, wait};
+use super::gates::{AGREE, JOIN, LEAVE, galera, leaving, together_with_outsiders, wait};
 use super::hold::hold;
 use super::memo::Memo;
 use super::plan::{Decision, Plan, Refusal, Step};
@@ -92,7 +92,7 @@ fn started_together(
         return Some(wait(format!("{} is stopping", pod.name), LEAVE));
     }
     (now.replicas > 0).then(|| {
-        match together_or_arbitrated(
+        match together_with_outsiders(
             seen,
             &memo.range.ordinals().collect(),
             bootstrap_node.state_uuid,
@@ -117,7 +117,7 @@ fn without_bootstrap_node(
     } else {
         JOIN
     };
-    match together_or_arbitrated(seen, &now.ordinals().collect(), bootstrap_node.state_uuid) {
+    match together_with_outsiders(seen, &now.ordinals().collect(), bootstrap_node.state_uuid) {
         Ok(()) => {
             let mut steps: Vec<Step> = ended
                 .map(|pod| remove(pod, bootstrap_node))
@@ -274,7 +274,7 @@ fn with_bootstrap_node(
         });
     }
     let members: BTreeSet<Ordinal> = now.ordinals().chain([bootstrap_node.ordinal]).collect();
-    match together_or_arbitrated(seen, &members, bootstrap_node.state_uuid) {
+    match together_with_outsiders(seen, &members, bootstrap_node.state_uuid) {
         Err(why) => restart(seen, memo, now).unwrap_or_else(|| wait(why, JOIN)),
         Ok(()) => match unnamed(seen, memo, bootstrap_node, now) {
             Some(why) => wait(why, JOIN),
@@ -607,6 +607,12 @@ pub(super) fn second_cluster(seen: &Snapshot, step: &str) -> Refusal {
 /// The result of a start or a recovery.
 pub(super) fn running(seen: &Snapshot) -> Completion {
     let name = &seen.target.name;
+    // A single member gets a new state UUID if its first start fails, see `alone`.
+    if seen.objects.stateful_set.replicas == 1 {
+        return Completion::new(format!(
+            "{name} is running: its member is Synced in a primary component."
+        ));
+    }
     Completion::new(format!(
         "{name} is running: all members are Synced in one primary component, with the same state UUID as before."
     ))

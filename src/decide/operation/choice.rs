@@ -52,11 +52,13 @@ impl RecoveryRequest {
 }
 
 /// The chosen member as the bootstrap node, and what is lost by that; or why it cannot be.
+/// `outside_losses`: those outside of the StatefulSet, each with its description.
 pub fn bootstrap_node(
     seen: &Snapshot,
     choice: &Choice,
     members: Option<u32>,
     election: &Election,
+    outside_losses: &[(Loss, String)],
 ) -> Result<(BootstrapNode, Option<Loss>), Refusal> {
     let ordinal = choice.ordinal;
     let pod = seen.pod_name(ordinal);
@@ -81,6 +83,7 @@ pub fn bootstrap_node(
             &[CandidateLoss::Unknown {
                 of: election.unread().into_keys().collect(),
             }],
+            &[],
         ));
     }
     let Some(at) = candidate.electable() else {
@@ -90,10 +93,10 @@ pub fn bootstrap_node(
         ordinal,
         state_uuid: at.uuid,
     };
-    if candidate.losses.is_empty() {
+    if candidate.losses.is_empty() && outside_losses.is_empty() {
         return Ok((bootstrap_node, None));
     }
-    let loss = loss(seen, election, &candidate.losses);
+    let loss = total_loss(seen, election, &candidate.losses, outside_losses);
     if choice
         .accepted
         .as_ref()
@@ -101,7 +104,27 @@ pub fn bootstrap_node(
     {
         return Ok((bootstrap_node, Some(loss)));
     }
-    Err(would_lose(seen, &pod, members, election, &candidate.losses))
+    Err(would_lose(
+        seen,
+        &pod,
+        members,
+        election,
+        &candidate.losses,
+        outside_losses,
+    ))
+}
+
+fn total_loss(
+    seen: &Snapshot,
+    election: &Election,
+    losses: &[CandidateLoss],
+    outside_losses: &[(Loss, String)],
+) -> Loss {
+    let own = (!losses.is_empty()).then(|| loss(seen, election, losses));
+    Loss::all(
+        own.iter()
+            .chain(outside_losses.iter().map(|(loss, _)| loss)),
+    )
 }
 
 fn would_lose(
@@ -110,6 +133,7 @@ fn would_lose(
     members: Option<u32>,
     election: &Election,
     losses: &[CandidateLoss],
+    outside_losses: &[(Loss, String)],
 ) -> Refusal {
     let summary = if election.unread().is_empty() {
         format!("a bootstrap of {pod} erases data that only other members have")
@@ -123,10 +147,19 @@ fn would_lose(
             losses
                 .iter()
                 .flat_map(|lost| told(seen, election, lost))
+                .chain(
+                    outside_losses
+                        .iter()
+                        .map(|(_, description)| description.clone()),
+                )
                 .collect::<Vec<_>>(),
         )
         .plugin(&format!("operation abort {}", seen.target.name))
-        .plugin(&bootstrap(pod, members, &loss(seen, election, losses).0))
+        .plugin(&bootstrap(
+            pod,
+            members,
+            &total_loss(seen, election, losses, outside_losses).0,
+        ))
 }
 
 fn bootstrap(pod: &str, members: Option<u32>, words: &str) -> String {

@@ -75,6 +75,20 @@ pub fn together_or_arbitrated(
     })
 }
 
+/// The same, where members outside of the StatefulSet may have joined, too.
+///
+/// # Errors
+/// As [`together`].
+pub fn together_with_outsiders(
+    seen: &Snapshot,
+    members: &BTreeSet<Ordinal>,
+    history: Uuid,
+) -> Result<(), String> {
+    gathered(seen, members, history, |who| {
+        matches!(who, OtherMemberKind::Arbitrator | OtherMemberKind::Stranger)
+    })
+}
+
 fn gathered(
     seen: &Snapshot,
     members: &BTreeSet<Ordinal>,

@@ -398,6 +398,10 @@ impl Operation {
                 .map(|(ordinal, (_, why))| (*ordinal, why.clone())),
         );
         memo.recovery.positions.extend(learned.positions.clone());
+        memo.recovery
+            .outside
+            .volumes
+            .extend(learned.outside.clone());
         if !learned.files.is_empty() {
             memo.recovery.generation = Some(seen.objects.stateful_set.generation);
         }

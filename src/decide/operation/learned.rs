@@ -10,6 +10,7 @@ use crate::model::backup::Dump;
 use crate::model::disk::Disk;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
+use crate::model::outside::OutsideVolume;
 use crate::model::recovered::Recovered;
 use crate::model::version::Version;
 
@@ -27,6 +28,8 @@ pub struct Learned {
     /// Jobs whose deletion is not confirmed.
     pub left: Vec<String>,
     pub positions: BTreeMap<Ordinal, Recovered>,
+    /// The volumes of other StatefulSets, by member.
+    pub outside: BTreeMap<String, OutsideVolume>,
     pub tried: Option<Tried>,
     pub trial: Option<TrialResult>,
     /// How long no client could write during a switchover.

@@ -12,6 +12,7 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::StatefulSet;
 use crate::model::names::Ordinal;
 use crate::model::operator::Steering;
+use crate::model::outside::OutsideRecord;
 use crate::model::recovered::Recovered;
 use crate::model::snapshot::Snapshot;
 
@@ -202,6 +203,8 @@ pub struct Recovery {
     /// `metadata.generation` of the StatefulSet when the files were read. If it changes, servers may have run on them since.
     #[serde(default)]
     pub generation: Option<i64>,
+    #[serde(default, skip_serializing_if = "OutsideRecord::is_empty")]
+    pub outside: OutsideRecord,
 }
 
 impl Recovery {
@@ -214,6 +217,10 @@ impl Recovery {
             members,
             began: Some(now),
             holds: self.holds,
+            outside: OutsideRecord {
+                volumes: BTreeMap::new(),
+                ..self.outside.clone()
+            },
             ..Self::default()
         }
     }

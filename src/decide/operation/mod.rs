@@ -41,6 +41,7 @@ pub mod learned;
 pub mod manager;
 pub mod memo;
 mod next_step;
+pub mod outside;
 pub mod pacing;
 pub mod plan;
 mod preflight;

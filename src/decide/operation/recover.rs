@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::election::outside::{BootstrapData, Conflict};
 use crate::decide::election::{
     Bar, Candidate, Election, ElectionOutcome, NoElectionReason, ReportedPosition, Trust,
     elect_files,
@@ -34,13 +35,14 @@ use super::choice::{RecoveryRequest, bootstrap_node, gives_up, unfit, way_out};
 use super::gates::{LEAVE, changed_outside, is_to_delete, wait};
 use super::goal::Goal;
 use super::manager::steering;
-use super::memo::{Memo, Recovery};
+use super::memo::{Choice, Memo, Recovery};
+use super::outside::OutsideCheck;
 use super::plan::{Decision, Plan, Refusal, Step};
 use super::preflight::claim_going;
 use super::procedure::{Completion, Procedure};
 use super::recoverable::obstacle;
 use super::stopped::{BootstrapNode, Stopped};
-use super::{hold, trial, zero};
+use super::{hold, outside, trial, zero};
 
 pub(super) fn begin(
     asked: &RecoveryRequest,
@@ -87,6 +89,7 @@ fn by_steps(
             let recovery = Recovery {
                 waited: true,
                 choice,
+                outside: outside::record_last_view(seen),
                 ..Recovery::default()
             };
             let memo = Memo {
@@ -104,6 +107,7 @@ fn by_steps(
             let recovery = Recovery {
                 choice,
                 began: Some(seen.taken),
+                outside: outside::record_last_view(seen),
                 ..Recovery::default()
             };
             let memo = Memo {
@@ -140,13 +144,7 @@ impl Procedure for Recovering {
                 steps: begin_again(memo, None),
                 ..Plan::default()
             }),
-            None => {
-                let election = election(seen, memo);
-                Decision::Go(Plan {
-                    steps: bootstrap_steps(seen, memo, bootstrap_node, now, &election),
-                    ..Plan::default()
-                })
-            }
+            None => after_election(seen, memo, bootstrap_node, now),
         })
     }
 
@@ -162,6 +160,46 @@ fn election(seen: &Snapshot, memo: &Memo) -> Election {
         &memo.recovery.unread,
         &memo.recovery.positions,
     )
+}
+
+/// Compares the members outside of the StatefulSet with `ordinal`. `None`: it has no position.
+fn check_outside<'a>(
+    seen: &'a Snapshot,
+    memo: &'a Memo,
+    ordinal: Ordinal,
+    election: &Election,
+) -> Option<OutsideCheck<'a>> {
+    let Recovery { files, members, .. } = &memo.recovery;
+    let own = BootstrapData::of(ordinal, election, files, members.is_some())?;
+    Some(OutsideCheck::new(seen, memo, ordinal, own))
+}
+
+/// From the election to the bootstrap. An outside member may have been started in the meantime.
+fn after_election(
+    seen: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    now: Range,
+) -> Decision {
+    let election = election(seen, memo);
+    let read_step = outside::read_step(seen, memo);
+
+    let refusal = check_outside(seen, memo, bootstrap_node.ordinal, &election).and_then(|check| {
+        if memo.recovery.choice.is_some() || read_step.is_some() {
+            check.refuse_second_component()
+        } else {
+            check.refuse_any_conflict()
+        }
+    });
+    if let Some(refusal) = refusal {
+        return Decision::Refuse(refusal);
+    }
+
+    let bootstrap_steps = bootstrap_steps(seen, memo, bootstrap_node, now, &election);
+    Decision::Go(Plan {
+        steps: read_step.into_iter().chain(bootstrap_steps).collect(),
+        ..Plan::default()
+    })
 }
 
 /// The state files with which the members start: as they are, or as the plan changes them before.
@@ -223,6 +261,7 @@ fn before(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
         return Ok(wait(format!("{} is stopping", pod.name), LEAVE));
     }
     let mut steps = looking(seen, memo, now);
+    steps.extend(outside::read_step(seen, memo));
     if !steps.is_empty() {
         let name = &seen.target.name;
         notes.push(match &memo.recovery.choice {
@@ -247,68 +286,117 @@ fn before(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
             refusal.plugin(&format!("operation abort {}", seen.target.name)),
         ));
     }
+    if let Some(wait) = outside::wait_for_stopping_pods(seen) {
+        return Ok(wait);
+    }
+    match &memo.recovery.choice {
+        Some(choice) => Ok(plan_chosen_member(seen, memo, choice, now)),
+        None => plan_elected_member(seen, memo, now),
+    }
+}
+
+/// The plan from the user's choice to the whole cluster.
+fn plan_chosen_member(seen: &Snapshot, memo: &Memo, choice: &Choice, now: Range) -> Decision {
     let election = election(seen, memo);
-    if let Some(choice) = &memo.recovery.choice {
-        return Ok(
-            match bootstrap_node(seen, choice, memo.recovery.members, &election) {
-                Err(refusal) => Decision::Refuse(refusal),
-                Ok((bootstrap_node, loss)) => {
-                    let say = format!(
-                        "use {} as the bootstrap node: you chose it, and {}",
-                        seen.pod_name(bootstrap_node.ordinal),
-                        stands(seen, bootstrap_node.ordinal, &election)
-                    );
-                    let elect = Step::new(
-                        format!("elect {}", seen.pod_name(bootstrap_node.ordinal)),
-                        say,
-                        Action::Elect { bootstrap_node },
-                    );
-                    let steps = std::iter::once(elect)
-                        .chain(bootstrap_steps(seen, memo, bootstrap_node, now, &election))
-                        .collect();
-                    Decision::Go(Plan {
-                        steps,
-                        losses: loss.into_iter().collect(),
-                        ..Plan::default()
-                    })
-                }
-            },
-        );
+    let outside = check_outside(seen, memo, choice.ordinal, &election);
+    if let Some(refusal) = outside
+        .as_ref()
+        .and_then(OutsideCheck::refuse_second_component)
+    {
+        return Decision::Refuse(refusal);
     }
-    match &election.outcome {
-        ElectionOutcome::Elected { ordinal, .. } => {
-            let Some(at) = election.candidates[ordinal].electable() else {
-                return Err(Why::Failed("the elected member has no position".to_owned()));
-            };
-            let bootstrap_node = BootstrapNode {
-                ordinal: *ordinal,
-                state_uuid: at.uuid,
-            };
-            let act = Action::Elect { bootstrap_node };
-            steps.push(Step::new(
-                format!("elect {}", seen.pod_name(*ordinal)),
-                told(seen, *ordinal, &election),
-                act,
-            ));
-            steps.extend(bootstrap_steps(seen, memo, bootstrap_node, now, &election));
-            let notes = vec![
-                "If innodb_flush_log_at_trx_commit was not 1, a server that was killed may lack up to one second of the transactions \
-                 that it acknowledged. No file shows that."
-                    .to_owned(),
-            ];
-            Ok(Decision::Go(Plan {
-                steps,
-                notes,
-                ..Plan::default()
-            }))
+
+    let outside_losses = outside
+        .as_ref()
+        .map(OutsideCheck::losses)
+        .unwrap_or_default();
+    let members = memo.recovery.members;
+    let (bootstrap_node, loss) =
+        match bootstrap_node(seen, choice, members, &election, &outside_losses) {
+            Ok(chosen) => chosen,
+            Err(refusal) => return Decision::Refuse(refusal),
+        };
+
+    let description = format!(
+        "use {} as the bootstrap node: you chose it, and {}",
+        seen.pod_name(choice.ordinal),
+        stands(seen, choice.ordinal, &election)
+    );
+    let mut steps = vec![elect_step(seen, bootstrap_node, description)];
+    steps.extend(bootstrap_steps(seen, memo, bootstrap_node, now, &election));
+    Decision::Go(Plan {
+        steps,
+        losses: loss.into_iter().collect(),
+        notes: outside
+            .as_ref()
+            .map(OutsideCheck::notes)
+            .unwrap_or_default(),
+        ..Plan::default()
+    })
+}
+
+/// The plan from the election to the whole cluster.
+fn plan_elected_member(seen: &Snapshot, memo: &Memo, now: Range) -> Result<Decision, Why> {
+    let election = election(seen, memo);
+    let ordinal = match &election.outcome {
+        ElectionOutcome::Elected { ordinal, .. } => *ordinal,
+        ElectionOutcome::Refused(reasons) => {
+            return Ok(Decision::Refuse(none_elected(
+                seen, memo, &election, reasons,
+            )));
         }
-        ElectionOutcome::Refused(reasons) => Ok(Decision::Refuse(none_elected(
-            seen, memo, &election, reasons,
-        ))),
-        ElectionOutcome::NotNeeded { .. } => Err(Why::Failed(
-            "a stopped cluster has a primary component".to_owned(),
-        )),
+        ElectionOutcome::NotNeeded { .. } => {
+            return Err(Why::Failed(
+                "a stopped cluster has a primary component".to_owned(),
+            ));
+        }
+    };
+
+    let position = election.candidates[&ordinal].electable();
+    let Some((position, outside)) = position.zip(check_outside(seen, memo, ordinal, &election))
+    else {
+        return Err(Why::Failed("the elected member has no position".to_owned()));
+    };
+    if let Some(refusal) = outside.refuse_any_conflict() {
+        return Ok(Decision::Refuse(refusal));
     }
+
+    // The evidence is shown before anything is started (safety A10).
+    let mut description = format!(
+        "use {} as the bootstrap node: {}",
+        seen.pod_name(ordinal),
+        stands(seen, ordinal, &election)
+    );
+    for (member, seqno) in &outside.assessment.behind {
+        description += &format!("; {member} is at {seqno}");
+    }
+    if outside.assessment.left_earlier.is_empty() {
+        description += ". No known data is lost";
+    }
+
+    let bootstrap_node = BootstrapNode {
+        ordinal,
+        state_uuid: position.uuid,
+    };
+    let mut steps = vec![elect_step(seen, bootstrap_node, description)];
+    steps.extend(bootstrap_steps(seen, memo, bootstrap_node, now, &election));
+
+    let mut notes = outside.notes();
+    notes.push(
+        "If innodb_flush_log_at_trx_commit was not 1, a server that was killed may lack up to one \
+         second of the transactions that it acknowledged. No file shows that."
+            .to_owned(),
+    );
+    Ok(Decision::Go(Plan {
+        steps,
+        notes,
+        ..Plan::default()
+    }))
+}
+
+fn elect_step(seen: &Snapshot, bootstrap_node: BootstrapNode, description: String) -> Step {
+    let id = format!("elect {}", seen.pod_name(bootstrap_node.ordinal));
+    Step::new(id, description, Action::Elect { bootstrap_node })
 }
 
 /// A server is Primary in the meantime: the others should join it, and a bootstrap would create a second cluster (safety A1). A stop that
@@ -553,15 +641,6 @@ fn bootstrap_steps(
     steps
 }
 
-/// The elected member and the reason, before anything is started (safety A10).
-fn told(seen: &Snapshot, elected: Ordinal, election: &Election) -> String {
-    let pod = seen.pod_name(elected);
-    format!(
-        "use {pod} as the bootstrap node: {}. No known data is lost",
-        stands(seen, elected, election)
-    )
-}
-
 /// The positions of the bootstrap node and of the others.
 fn stands(seen: &Snapshot, bootstrap_node: Ordinal, election: &Election) -> String {
     let at = |candidate: &Candidate| match candidate.at() {
@@ -675,6 +754,10 @@ fn none_elected(
             )
         }
         NoElectionReason::NoneComplete => "complete data directories: none".to_owned(),
+        NoElectionReason::OutsideMembers(conflicts) => {
+            let clauses: Vec<String> = conflicts.iter().map(Conflict::describe).collect();
+            clauses.join("; ")
+        }
     });
     let summary = format!("no member of {name} can be bootstrapped without possible data loss");
     let refusal = Refusal::new(&rules::NO_MEMBER_ELECTED, summary)

@@ -3,19 +3,17 @@
 use std::collections::BTreeMap;
 
 use crate::decide::rules::operations as rules;
-use crate::decide::volumes::members;
-use crate::model::disk::{Disk, StateFile};
+use crate::model::disk::Disk;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::version::Version;
-use crate::model::wsrep::ViewMember;
 
 use super::memo::Memo;
+use super::outside::refuse_to_stop_pods;
 use super::plan::Refusal;
 use super::upgrade::tag_version;
 
-/// The refusal, by the servers that respond and the data directories that were read. A bootstrap node that the user has chosen stands for
-/// all members, also for those elsewhere.
+/// The refusal, by the servers that respond and the data directories that were read.
 pub fn obstacle(seen: &Snapshot, memo: &Memo) -> Option<Refusal> {
     let files: BTreeMap<Ordinal, &Disk> = seen
         .members
@@ -28,76 +26,9 @@ pub fn obstacle(seen: &Snapshot, memo: &Memo) -> Option<Refusal> {
                 .map(|(ordinal, disk)| (*ordinal, disk)),
         )
         .collect();
-    let is_chosen = memo.recovery.choice.is_some();
     older_image(seen, memo, &files).or_else(|| {
-        if is_chosen {
-            None
-        } else {
-            members_elsewhere(seen, memo, &files)
-        }
-    })
-}
-
-/// The last primary component had more members with data than this StatefulSet: they may be Primary now, or have more.
-fn members_elsewhere(
-    seen: &Snapshot,
-    memo: &Memo,
-    files: &BTreeMap<Ordinal, &Disk>,
-) -> Option<Refusal> {
-    // Another client may have scaled the set in since.
-    let own = memo
-        .range
-        .replicas
-        .max(members(seen).unwrap_or_default())
-        .max(u32::try_from(seen.members.len()).ok()?) as usize;
-    let galera = seen
-        .members
-        .values()
-        .filter_map(|member| member.server.known().ok()?.galera.as_ref());
-    // An arbitrator has no address.
-    let with_data = |view: &[ViewMember]| {
-        view.iter()
-            .filter(|row| !row.address.is_empty())
-            .cloned()
-            .collect::<Vec<_>>()
-    };
-    let last = galera
-        .map(|galera| with_data(&galera.view))
-        .max_by_key(Vec::len)
-        .unwrap_or_default();
-    let others = last
-        .iter()
-        .filter(|row| Ordinal::of_pod(&seen.target.name, &row.name).is_none());
-    let mut because: Vec<String> = others
-        .filter(|_| last.len() > own)
-        .map(|row| {
-            format!(
-                "member of the last primary component: {} ({})",
-                row.name, row.address
-            )
-        })
-        .collect();
-    because.extend(
-        files
-            .iter()
-            .filter_map(|(ordinal, disk)| match &disk.gvwstate {
-                // One of them may be an arbitrator.
-                StateFile::Parsed(view) if view.members.len() > own + 1 => Some(format!(
-                    "members in gvwstate.dat of {}: {}; the StatefulSet has {own}",
-                    seen.pod_name(*ordinal),
-                    view.members.len()
-                )),
-                _ => None,
-            }),
-    );
-    (!because.is_empty()).then(|| {
-        let name = &seen.target.name;
-        let summary = format!(
-            "the Galera cluster of {name} has members that are no pods of this StatefulSet"
-        );
-        Refusal::new(&rules::MEMBERS_ELSEWHERE, summary)
-            .because(because)
-            .plugin(&format!("status {name}"))
+        let has_pods = seen.objects.stateful_set.replicas > 0;
+        refuse_to_stop_pods(seen, memo).filter(|_| has_pods)
     })
 }
 
@@ -132,13 +63,17 @@ fn older_image(seen: &Snapshot, memo: &Memo, files: &BTreeMap<Ordinal, &Disk>) -
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::decide::operation::outside::record_last_view;
     use crate::model::fact::Fact;
     use crate::model::testing::{galera_of, healthy_galera};
+    use crate::model::wsrep::ViewMember;
 
     fn refused(change: impl Fn(&mut Snapshot)) -> Option<&'static str> {
         let mut seen = healthy_galera();
         change(&mut seen);
-        obstacle(&seen, &Memo::new(&seen)).map(|refusal| refusal.rule.code)
+        let mut memo = Memo::new(&seen);
+        memo.recovery.outside = record_last_view(&seen);
+        obstacle(&seen, &memo).map(|refusal| refusal.rule.code)
     }
 
     #[test]

@@ -61,6 +61,7 @@ impl Operation {
     fn read_again(&mut self, seen: &Snapshot) {
         let adopted = self.task.adopts(seen, &self.begun);
         let (memo, set) = (&mut self.memo, &seen.objects.stateful_set);
+        memo.recovery.outside.volumes.clear();
         let changed = memo
             .recovery
             .generation

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::election::outside::{BootstrapData, LastComponent};
 use crate::decide::rules::operations as rules;
 use crate::decide::volumes::members;
 use crate::model::fact::Why;
@@ -16,10 +17,11 @@ use super::bootstrapping::{
 use super::gates::changed_outside;
 use super::goal::Goal;
 use super::memo::Memo;
+use super::outside::OutsideCheck;
 use super::plan::{Decision, Plan, Refusal, Step};
 use super::procedure::{Completion, Procedure};
 use super::stopped::{BootstrapNode, Closed, Stopped};
-use super::trial;
+use super::{outside, trial};
 
 pub(super) fn begin(seen: &Snapshot, stopped: Option<&Stopped>) -> Result<Beginning<()>, Why> {
     let name = &seen.target.name;
@@ -178,12 +180,40 @@ fn at_rest(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, now: Ran
         }
         Some(found) => return Decision::Refuse(files_changed(seen, memo, bootstrap_node, found)),
     }
+    steps.extend(outside::read_step(seen, memo));
+
+    let own = BootstrapData {
+        state_uuid: bootstrap_node.state_uuid,
+        seqno: stopped_seqno(memo, bootstrap_node),
+        was_alone: true,
+        last_component: LastComponent::Read,
+    };
+    let outside = OutsideCheck::new(seen, memo, bootstrap_node.ordinal, own);
+    if let Some(refusal) = outside.refuse_any_conflict() {
+        return Decision::Refuse(refusal);
+    }
+    // Members that are about to be read require no caveat.
+    let notes = match outside::read_step(seen, memo) {
+        Some(_) => Vec::new(),
+        None => outside.notes(),
+    };
+
     steps.extend(bootstrapping(seen, memo, bootstrap_node, now));
     steps.extend(afterwards(seen, memo));
     Decision::Go(Plan {
         steps,
+        notes,
         ..Plan::default()
     })
+}
+
+/// The seqno of the member that stopped last: as it was read again, or else as it was recorded.
+fn stopped_seqno(memo: &Memo, bootstrap_node: BootstrapNode) -> u64 {
+    let closed = memo
+        .closed
+        .get(&bootstrap_node.ordinal)
+        .or(memo.stopped_at.as_ref());
+    closed.and_then(|closed| closed.seqno).unwrap_or_default()
 }
 
 fn files_changed(

@@ -163,12 +163,14 @@ and a newer server converts the data irreversibly. That is an upgrade, and `star
 Set the image back with the command that is printed, start the cluster, and upgrade it one member at a time while it runs.";
 
     MEMBERS_ELSEWHERE = "MDB767", Error, "The Galera cluster has members outside of this StatefulSet",
-    "The last primary component had more members than this StatefulSet has: pods of another StatefulSet, or servers outside of Kubernetes. \
-They may still be Primary, or have rows that no pod here has. A bootstrap in this StatefulSet would create a second cluster, or erase those \
-rows when the others join.
+    "Other members are known from `wsrep_cluster_address`, from the last primary view, or from the state files: if all members shut \
+down gracefully and none has `safe_to_bootstrap: 1`, another one stopped later. They may still be Primary, or have rows that no pod here \
+has. A bootstrap in this StatefulSet would create a second cluster, or erase those rows when the others join.
 
-Look at all members first. If one of them is Primary, repair the network between them: the others then rejoin by themselves. If all are down, \
-bootstrap only the member with the highest seqno. `kubectl mariadb galera bootstrap POD` does that without this check.";
+Members in another StatefulSet are queried, or read if it is scaled to 0, and the refusal prints the commands for the order that loses \
+nothing. Other members, such as servers outside of Kubernetes, only you can check. If one of them is Primary or has the highest seqno, \
+start the pods of this StatefulSet after it: they join. If none runs, `kubectl mariadb galera bootstrap POD` with the printed \
+`--accept-data-loss` gives up what only they have.";
 
     OLDER_IMAGE = "MDB768", Error, "The pod template has an older server than the data",
     "A server of a newer release series has opened this data, and the pod template names an older image. MariaDB does not support that: the \

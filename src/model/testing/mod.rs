@@ -258,6 +258,7 @@ pub(crate) fn snapshot(servers: impl IntoIterator<Item = Server>) -> Snapshot {
         last_starts: BTreeMap::new(),
         failed_starts: Vec::new(),
         storage: Box::default(),
+        outside: Box::default(),
     }
 }
 

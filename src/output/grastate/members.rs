@@ -113,6 +113,7 @@ fn member(report: &GrastateReport, ordinal: Ordinal, candidate: &Candidate) -> G
             .losses
             .iter()
             .map(|loss| words::loss(report, loss))
+            .chain(words::outside_loss(report).filter(|_| candidate.trust == Trust::Whole))
             .collect(),
     }
 }

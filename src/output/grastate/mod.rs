@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::carry_out::grastate::{GrastateReport, HelperState, HelpersNotCreated, PlannedHelper};
+use crate::decide::election::outside::assess_elected;
 use crate::decide::election::{self, ElectionOutcome, OperatorChoice};
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::Helper;
@@ -56,6 +57,9 @@ pub struct GrastateScreen {
     pub next: Vec<String>,
     #[serde(skip)]
     exit: Exit,
+    /// A member was elected, although some outside of the StatefulSet were not read.
+    #[serde(skip)]
+    has_unread_outsiders: bool,
 }
 
 /// The election.
@@ -167,6 +171,9 @@ impl GrastateScreen {
                 .collect(),
             next,
             exit,
+            has_unread_outsiders: assess_elected(&report.seen, &report.election)
+                .caveat()
+                .is_some(),
         }
     }
 }

@@ -166,6 +166,7 @@ fn members(answer: &GrastateScreen, out: &mut Styled) {
         said.extend(member.position_unknown.clone());
         said.extend(member.because.iter().cloned());
         match (&member.losses[..], member.trust.as_str()) {
+            ([], "whole") if answer.has_unread_outsiders => {}
             ([], "whole") if member.position.is_some() => {
                 said.push("a bootstrap from it loses no known data".to_owned())
             }

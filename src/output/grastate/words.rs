@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::carry_out::grastate::{GrastateReport, HelpersNotCreated};
+use crate::decide::election::outside::{Conflict, assess_elected};
 use crate::decide::election::{
     Bar, Candidate, CandidateLoss, ElectionOutcome, NoElectionReason, OperatorChoice,
     PositionSource, Trust, exit,
 };
 use crate::decide::finding::{NextCommand, Rule};
 use crate::decide::helper::HelperKind;
+use crate::decide::operation::outside::recovery_arguments;
 use crate::decide::rules;
 use crate::failure::Exit;
 use crate::model::disk::{Disk, ServerProcess};
@@ -48,7 +50,9 @@ pub(super) fn outcome(report: &GrastateReport) -> String {
             let pod = report.seen.pod_name(*ordinal);
             let at = election.candidates[ordinal].at();
             let seqno = at.map_or_else(String::new, |at| format!(" with seqno {}", at.seqno));
-            if tied.is_empty() && election.candidates.len() > 1 {
+            if let Some(caveat) = assess_elected(&report.seen, election).caveat() {
+                format!("{pod} can be bootstrapped{seqno}. {caveat}")
+            } else if tied.is_empty() && election.candidates.len() > 1 {
                 format!(
                     "{pod} can be bootstrapped: it is the most advanced member{seqno}, and no known data is lost"
                 )
@@ -147,6 +151,11 @@ pub(super) fn reason(report: &GrastateReport, reason: &NoElectionReason) -> Elec
             );
             status("DistrustedAhead", of(ordinals), message)
         }
+        NoElectionReason::OutsideMembers(conflicts) => {
+            let members = conflicts.iter().map(|conflict| conflict.member.clone());
+            let clauses: Vec<String> = conflicts.iter().map(Conflict::describe).collect();
+            status("OutsideMembers", members.collect(), clauses.join("; "))
+        }
         NoElectionReason::NoneComplete if report.election.candidates.is_empty() => status(
             "NobodyWhole",
             Vec::new(),
@@ -194,6 +203,18 @@ pub(super) fn loss(report: &GrastateReport, loss: &CandidateLoss) -> String {
             verb(of, "its position is", "their positions are"),
         ),
     }
+}
+
+/// What a bootstrap of any member loses outside of the StatefulSet.
+pub(super) fn outside_loss(report: &GrastateReport) -> Option<String> {
+    let ElectionOutcome::Refused(reasons) = &report.election.outcome else {
+        return None;
+    };
+    let is_outside = |reason| matches!(reason, &NoElectionReason::OutsideMembers(_));
+    reasons
+        .iter()
+        .any(is_outside)
+        .then(|| "whatever only members outside of this StatefulSet have".to_owned())
 }
 
 fn holds(report: &GrastateReport, of: &BTreeSet<Ordinal>) -> String {
@@ -293,6 +314,10 @@ pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
         }
         ElectionOutcome::Refused(reasons) => reasons,
     };
+    // The recovery reads other StatefulSets, and prints the way on before it bootstraps anything.
+    if let [NoElectionReason::OutsideMembers(_)] = reasons[..] {
+        return vec![NextCommand::plugin(&recovery_arguments(&report.seen))];
+    }
     let mut next = Vec::new();
     if reasons
         .iter()

@@ -15,6 +15,8 @@ pub struct Galera {
     pub reunites: bool,
     /// Rows that were acknowledged so far. Each has its number as its key.
     acknowledged: u64,
+    /// Members of the saved views that are no pods of the StatefulSet.
+    outside_members: Vec<Uuid>,
 }
 
 /// One member, running or not.
@@ -89,6 +91,7 @@ impl Galera {
             incarnations: 0,
             reunites: false,
             acknowledged: 0,
+            outside_members: Vec::new(),
         };
         let all: BTreeSet<u32> = ordinals.into_iter().collect();
         for ordinal in &all {
@@ -153,6 +156,12 @@ impl Galera {
             forced: BTreeMap::new(),
         };
         self.members.insert(ordinal, node);
+    }
+
+    /// Adds a member to every `gvwstate.dat`. It has no vote in this model.
+    pub fn add_outside_member(&mut self) {
+        let gcomm = self.next_gcomm();
+        self.outside_members.push(gcomm);
     }
 
     fn node(&mut self, ordinal: u32) -> &mut Node {
@@ -627,7 +636,9 @@ impl Galera {
         let members: String = node
             .table
             .values()
-            .map(|(gcomm, _)| format!("member: {gcomm} 0\n"))
+            .map(|(gcomm, _)| gcomm)
+            .chain(&self.outside_members)
+            .map(|gcomm| format!("member: {gcomm} 0\n"))
             .collect();
         let text = format!(
             "my_uuid: {}\n#vwbeg\nview_id: 3 {view} {number}\nbootstrap: 0\n{members}#vwend\n",

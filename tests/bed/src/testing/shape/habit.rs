@@ -28,9 +28,15 @@ pub enum Habit {
     TlsRequired,
     /// The data is in the pod and is deleted with it.
     EmptyDir,
+    /// A second StatefulSet, scaled to 0, whose pods join the Galera cluster of the first.
+    SecondSet,
 }
 
 impl Habit {
+    /// The name of the StatefulSet that [`Self::SecondSet`] adds.
+    pub const SECOND_SET: &str = "other";
+
+    /// Those that `status` is tried on. The others only show in an operation.
     pub const ALL: [Self; 11] = [
         Self::Container,
         Self::Port,
@@ -59,12 +65,13 @@ impl Habit {
             Self::NoPassword => "no_password",
             Self::TlsRequired => "tls_required",
             Self::EmptyDir => "empty_dir",
+            Self::SecondSet => "second_set",
         }
     }
 
     /// One server shows most of them.
     pub(super) fn kind(self) -> Kind {
-        if self == Self::Ordinals {
+        if matches!(self, Self::Ordinals | Self::SecondSet) {
             Kind::Galera
         } else {
             Kind::Single
@@ -99,6 +106,12 @@ impl Habit {
                 Some("StatefulSet") => self.change_set(&mut object["spec"]),
                 _ => {}
             }
+        }
+        if self == Self::SecondSet {
+            let first = objects
+                .iter()
+                .find(|object| object["kind"] == "StatefulSet");
+            objects.extend(first.map(second_set));
         }
         objects
     }
@@ -163,6 +176,16 @@ impl Habit {
             push(&mut pod["containers"][0]["env"], named);
         }
     }
+}
+
+fn second_set(first: &Value) -> Value {
+    let labels = json!({"app": Habit::SECOND_SET});
+    let mut set = first.clone();
+    set["metadata"]["name"] = json!(Habit::SECOND_SET);
+    set["spec"]["replicas"] = json!(0);
+    set["spec"]["selector"]["matchLabels"] = labels.clone();
+    set["spec"]["template"]["metadata"]["labels"] = labels;
+    set
 }
 
 /// The password comes from a file; the image's own health check needs none.

@@ -97,6 +97,14 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
     };
     vec![
         group(
+            Shape::habit(Habit::SecondSet, one),
+            &[(
+                "recover::other_set_stopped_last",
+                SPOILS,
+                recover::outside::other_set_stopped_last,
+            )],
+        ),
+        group(
             elsewhere,
             &[("recover::all_killed", KEEPS, recover::all_killed)],
         ),

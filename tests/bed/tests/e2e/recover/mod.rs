@@ -3,6 +3,7 @@
 pub mod disturbed;
 pub mod held;
 pub mod lost;
+pub mod outside;
 pub mod rows;
 
 use std::time::{Duration, Instant};

@@ -1,0 +1,150 @@
+//! The hosts in `wsrep_cluster_address`, found in the texts that configure a server: option files,
+//! start scripts, arguments and environment variables.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+const SCHEME: &str = "gcomm://";
+
+/// The hosts that a pod template tells its Galera server to connect to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClusterAddress {
+    /// DNS names and IP addresses, without ports.
+    pub hosts: BTreeSet<String>,
+    /// `false`: no address was found, or a start script computes a part of it.
+    pub is_complete: bool,
+}
+
+impl ClusterAddress {
+    /// Collects the hosts of every `gcomm://` address in `texts` and in `environment`.
+    #[must_use]
+    pub fn find(texts: &[String], environment: &BTreeMap<String, String>) -> Self {
+        // Start scripts of images add the scheme to such a variable themselves.
+        let bare_lists = environment
+            .iter()
+            .filter(|(name, value)| name.ends_with("CLUSTER_ADDRESS") && !value.contains(SCHEME))
+            .map(|(_, value)| format!("{SCHEME}{value}"));
+        let all_texts = texts.iter().chain(environment.values()).cloned();
+
+        let mut hosts = BTreeSet::new();
+        let mut has_computed_entry = false;
+        for text in all_texts.chain(bare_lists) {
+            let lines = text.lines().filter(|line| line.contains(SCHEME));
+            for line in lines.filter(|line| !line.trim_start().starts_with(['#', ';'])) {
+                // The value of a variable may refer to another variable.
+                let line = expand_variables(&expand_variables(line, environment), environment);
+                for entry in address_entries(&line.replace(", ", ",")) {
+                    match literal_host(entry) {
+                        Some(host) => drop(hosts.insert(host.to_owned())),
+                        None => has_computed_entry = true,
+                    }
+                }
+            }
+        }
+
+        let is_complete = !hosts.is_empty() && !has_computed_entry;
+        Self { hosts, is_complete }
+    }
+}
+
+/// Replaces `$(NAME)`, `${NAME}` and `$NAME`. Unknown variables stay as they are.
+fn expand_variables(line: &str, environment: &BTreeMap<String, String>) -> String {
+    let mut pieces = line.split('$');
+    let mut expanded = pieces.next().unwrap_or_default().to_owned();
+
+    for piece in pieces {
+        let (name, rest) = match piece.split_at_checked(1) {
+            Some(("(", inner)) => inner.split_once(')').unwrap_or_default(),
+            Some(("{", inner)) => inner.split_once('}').unwrap_or_default(),
+            _ => {
+                let end = piece.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+                piece.split_at(end.unwrap_or(piece.len()))
+            }
+        };
+        match environment.get(name) {
+            Some(value) => expanded.extend([value, rest]),
+            None => expanded.extend(["$", piece]),
+        }
+    }
+    expanded
+}
+
+/// The `HOST[:PORT]` entries of every address in a line.
+fn address_entries(line: &str) -> impl Iterator<Item = &str> {
+    let ends_list = |c: char| c.is_whitespace() || "\"';?\\".contains(c);
+    line.split(SCHEME)
+        .skip(1)
+        .filter_map(move |rest| rest.split(ends_list).next())
+        .flat_map(|list| list.split(','))
+        .filter(|entry| !entry.is_empty())
+}
+
+/// `None`: the entry is an expression or a placeholder that a script replaces.
+fn literal_host(entry: &str) -> Option<&str> {
+    if let Some(bracketed) = entry.strip_prefix('[') {
+        let (address, _port) = bracketed.split_once(']')?;
+        let is_ipv6 = address.chars().all(|c| c.is_ascii_hexdigit() || c == ':');
+        return is_ipv6.then_some(address);
+    }
+
+    let host = entry.split(':').next()?.trim_end_matches('.');
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || ".-".contains(c);
+    let is_name = !host.is_empty() && host.chars().all(is_allowed) && !host.ends_with('-');
+    is_name.then_some(host)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn find(text: &str, environment: &[(&str, &str)]) -> (String, bool) {
+        let environment = environment
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
+        let address = ClusterAddress::find(&[text.to_owned()], &environment);
+        (Vec::from_iter(address.hosts).join(" "), address.is_complete)
+    }
+
+    #[test]
+    fn hosts_are_found_in_option_files_and_arguments() {
+        for (text, hosts) in [
+            (
+                "wsrep_cluster_address=gcomm://a-0.db,b-0.db",
+                "a-0.db b-0.db",
+            ),
+            ("wsrep_cluster_address = \"gcomm://a:4567, b\"", "a b"),
+            ("--wsrep-cluster-address=gcomm://a.?pc.wait_prim=no", "a"),
+            ("x='gcomm://[fd00::1]:4567,10.0.0.7'; y", "10.0.0.7 fd00::1"),
+            ("# gcomm://example\nfirst=gcomm://\nothers=gcomm://a", "a"),
+        ] {
+            assert_eq!(find(text, &[]), (hosts.to_owned(), true), "{text}");
+        }
+    }
+
+    #[test]
+    fn variables_are_expanded() {
+        let environment = [("PEERS", "a.$(NS),b"), ("NS", "shop")];
+        for text in ["gcomm://$PEERS", "gcomm://${PEERS} x", "gcomm://$(PEERS)"] {
+            assert_eq!(find(text, &environment), ("a.shop b".to_owned(), true));
+        }
+
+        for value in ["gcomm://a,b", "a,b"] {
+            let environment = [("MARIADB_GALERA_CLUSTER_ADDRESS", value)];
+            assert_eq!(find("", &environment), ("a b".to_owned(), true));
+        }
+    }
+
+    #[test]
+    fn a_computed_address_is_incomplete() {
+        for (text, hosts) in [
+            ("", ""),
+            ("gcomm://", ""),
+            ("gcomm://$peers", ""),
+            ("gcomm://NODES", ""),
+            ("\"gcomm://db-\"$i", ""),
+            ("gcomm://a,$(find-peers é)", "a"),
+        ] {
+            assert_eq!(find(text, &[]), (hosts.to_owned(), false), "{text}");
+        }
+    }
+}

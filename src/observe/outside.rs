@@ -1,0 +1,88 @@
+//! The members of a Galera cluster that are not pods of its StatefulSet.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+
+use crate::api::Api;
+use crate::api::neighbours::list_neighbours;
+use crate::api::objects::Scope;
+use crate::decide::operation::bootstrap::bootstrap_name;
+use crate::failure::Failure;
+use crate::model::names::{Ordinal, Target};
+use crate::model::outside::{Neighbours, OtherSet, Outside};
+use crate::model::snapshot::Snapshot;
+use crate::model::topology::Topology;
+
+use super::journals::Journals;
+use super::{Depth, bootstrap_node, datadirs};
+
+/// Finds the outside members of the cluster in `home`, and checks those in other StatefulSets.
+///
+/// # Errors
+/// The StatefulSet `home` cannot be read.
+pub async fn outside_members(api: &Api, home: &Target, depth: Depth) -> Result<Outside, Failure> {
+    let neighbours = Box::pin(list_neighbours(api, home)).await?;
+    let links = neighbours.links_of(home);
+
+    let targets: Vec<&Target> = links.sets.keys().chain(&links.presumed_sets).collect();
+    let checks = targets
+        .iter()
+        .map(|target| Box::pin(check_other_set(api, target, &neighbours, depth)));
+    let snapshots = join_all(checks).await;
+
+    let mut outside = Outside {
+        sets: Vec::new(),
+        unknown_hosts: links.unknown_hosts.clone(),
+        arbitrators: links.arbitrators,
+    };
+    for (target, snapshot) in targets.into_iter().zip(snapshots) {
+        match snapshot {
+            Ok(snapshot) if may_run_galera(&snapshot) => outside.sets.push(OtherSet {
+                snapshot,
+                is_presumed: links.presumed_sets.contains(target),
+            }),
+            Ok(_) => {}
+            Err(_) => {
+                let hosts = links.sets.get(target).filter(|hosts| !hosts.is_empty());
+                let by_name = || BTreeSet::from([format!("statefulset/{}", target.name)]);
+                outside
+                    .unknown_hosts
+                    .extend(hosts.cloned().unwrap_or_else(by_name));
+            }
+        }
+    }
+    Ok(outside)
+}
+
+fn may_run_galera(snapshot: &Snapshot) -> bool {
+    matches!(
+        Topology::of(snapshot),
+        Topology::Galera | Topology::Unknown { .. }
+    )
+}
+
+/// Checks another StatefulSet, with its journal and with the bootstrap pod of a running recovery.
+async fn check_other_set(
+    api: &Api,
+    target: &Target,
+    neighbours: &Neighbours,
+    depth: Depth,
+) -> Result<Snapshot, Failure> {
+    let (snapshot, journals) = tokio::join!(
+        datadirs(api, target, depth),
+        Journals::list(api, Scope::Namespace(&target.namespace), depth.pod_timeout),
+    );
+    let mut snapshot = snapshot?;
+    journals.share(&mut snapshot);
+
+    let ordinals: Vec<Ordinal> = snapshot.members.keys().copied().collect();
+    for ordinal in ordinals {
+        let name = bootstrap_name(&target.name, ordinal);
+        let is_listed = neighbours.pods.iter().any(|pod| pod.name == name);
+        if is_listed || target.namespace != api.namespace() {
+            bootstrap_node(api, &mut snapshot, ordinal, &name, depth).await?;
+        }
+    }
+    Ok(snapshot)
+}

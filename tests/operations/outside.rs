@@ -1,0 +1,222 @@
+//! A Galera cluster with members outside of the StatefulSet that is to be bootstrapped.
+
+use super::recover::RECOVER;
+use super::*;
+use crate::support::world::Pod;
+
+const RECOVER_FROM_ZERO: &[&str] = &["galera", "recover", "db", "-y", "--replicas", "2"];
+
+fn with_address(name: &str, replicas: u32, hosts: &str) -> Cluster {
+    let mut cluster = Cluster::galera("shop", name, replicas).controlled(true);
+    cluster.args = vec![format!("--wsrep-cluster-address=gcomm://{hosts}")];
+    cluster
+}
+
+/// db-1 and then db-0 were shut down while another member stayed Primary.
+fn left_gracefully(hosts: &str) -> Cluster {
+    let mut cluster = with_address("db", 2, hosts);
+    cluster.scale(0);
+    cluster.as_galera().mark_unsafe(0);
+    cluster
+}
+
+/// The member that stayed, 50 transactions later.
+fn continued_alone(hosts: &str) -> Cluster {
+    let mut cluster = with_address("other", 1, hosts);
+    cluster.as_galera().write(0, 50);
+    cluster
+}
+
+fn unwrapped(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn printed_commands(run: &Run) -> Vec<&str> {
+    let lines = run.stdout.lines();
+    lines.filter_map(|line| line.strip_prefix("  → ")).collect()
+}
+
+/// Runs a printed command of the plugin, and confirms it.
+async fn follow(server: &Server, command: &str, exit: u8) -> Run {
+    let arguments = command.strip_prefix("kubectl mariadb ").expect(command);
+    let arguments: Vec<&str> = arguments.split(' ').chain(["-y"]).collect();
+    played(server, &arguments, exit).await
+}
+
+fn was_bootstrapped(world: &Shared, name: &str) -> bool {
+    !world
+        .lock()
+        .cluster(name)
+        .as_galera()
+        .primaries()
+        .is_empty()
+}
+
+#[tokio::test]
+async fn the_set_that_stopped_last_is_recovered_first() {
+    for (own_hosts, other_hosts) in [
+        ("db-0.db,db-1.db,other-0.other", "other-0.other"),
+        ("db,other", "other"),
+        ("db", "db"),
+    ] {
+        let mut other = continued_alone(other_hosts);
+        other.scale(0);
+        let world = World::with([left_gracefully(own_hosts), other]);
+        let server = serve(&world, &Fates::default()).await;
+
+        let election = played(&server, &["galera", "grastate", "db", "-y"], 4).await;
+        let message = unwrapped(&election.stdout);
+        assert!(message.contains("other-0 was not read"), "{message}");
+        assert!(!message.contains("no known data"), "{message}");
+
+        let chosen = ["galera", "bootstrap", "db-0", "-y", "--replicas", "2"];
+        let chosen = played(&server, &chosen, 5).await;
+        assert!(
+            chosen.stdout.contains("--accept-data-loss=other-0:12-60"),
+            "{}",
+            chosen.stdout
+        );
+
+        let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
+        insta::allow_duplicates! {
+            insta::assert_snapshot!("recover_other_set_ahead", without_waits(&refused.text(&server)));
+        }
+
+        let recovered = follow(&server, printed_commands(&refused)[0], 0).await;
+        assert!(
+            unwrapped(&recovered.stderr).contains("db-0 is at 11"),
+            "{}",
+            recovered.stderr
+        );
+        assert!(was_bootstrapped(&world, "other") && !was_bootstrapped(&world, "db"));
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_bootstrapped_while_another_set_is_primary() {
+    let world = World::with([left_gracefully("db,other"), continued_alone("db,other")]);
+    let server = serve(&world, &Fates::default()).await;
+
+    let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
+    assert_eq!(
+        printed_commands(&refused)[0],
+        "kubectl scale statefulset db --replicas=2"
+    );
+
+    let accepting =
+        "kubectl mariadb galera bootstrap db-0 --replicas 2 --accept-data-loss=other-0:after-11";
+    let refused = follow(&server, accepting, 5).await;
+    assert!(unwrapped(&refused.stdout).contains("other-0 is in a primary component"));
+
+    played(&server, &["galera", "grastate", "db", "-y"], 5).await;
+    assert!(!was_bootstrapped(&world, "db") && !unfinished(&world));
+}
+
+#[tokio::test]
+async fn a_start_is_refused_if_another_set_was_bootstrapped_since_the_stop() {
+    for is_running in [true, false] {
+        let world = World::with([with_address("db", 2, "db,other")]);
+        let server = serve(&world, &Fates::default()).await;
+        played(&server, STOP, 0).await;
+
+        let mut other = continued_alone("db,other");
+        other.scale(u32::from(is_running));
+        world.lock().clusters.push(other);
+
+        let refused = played(&server, START, 5).await;
+        assert!(refused.stdout.contains("MDB767") && refused.stdout.contains("other-0"));
+        assert!(!was_bootstrapped(&world, "db") && !unfinished(&world));
+    }
+}
+
+/// Both StatefulSets crash-loop, and the user begins with the one that turns out to be ahead.
+#[tokio::test]
+async fn after_a_crash_of_both_sets_the_printed_commands_lead_to_the_most_advanced_member() {
+    let (mut own, mut other) = (
+        with_address("db", 2, "db,other"),
+        with_address("other", 2, "db"),
+    );
+    own.as_galera().write(0, 5);
+    for cluster in [&mut own, &mut other] {
+        cluster.as_galera().kill(&[0, 1]);
+        (0..2).for_each(|ordinal| cluster.crash_loop(ordinal));
+    }
+    // The last view of each contains members of the other.
+    own.as_galera().add_outside_member();
+    other.as_galera().add_outside_member();
+    let world = World::with([own, other]);
+    let server = serve(&world, &Fates::default()).await;
+
+    let first = played(&server, RECOVER, 5).await;
+    let second = follow(&server, printed_commands(&first)[0], 5).await;
+    follow(&server, printed_commands(&second)[0], 0).await;
+    assert!(was_bootstrapped(&world, "db") && !was_bootstrapped(&world, "other"));
+
+    follow(&server, printed_commands(&second)[1], 0).await;
+    assert_eq!(world.lock().cluster("other").replicas, 2);
+}
+
+#[tokio::test]
+async fn a_member_that_cannot_be_read_has_to_be_given_up_by_name() {
+    let crashed_beside_another = || {
+        let mut cluster = with_address("db", 2, "db");
+        cluster.as_galera().add_outside_member();
+        cluster.as_galera().kill(&[0, 1]);
+        cluster.replicas = 0;
+        (0..2).for_each(|ordinal| cluster.member(ordinal).pod = Pod::Absent);
+        cluster
+    };
+
+    for (cluster, loss) in [
+        (left_gracefully("db,10.1.2.3"), "10.1.2.3:after-11"),
+        (left_gracefully("db"), "unknown-member:after-11"),
+        (crashed_beside_another(), "unknown-member:after-10"),
+    ] {
+        let world = World::with([cluster]);
+        let server = serve(&world, &Fates::default()).await;
+
+        let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
+        let command = printed_commands(&refused)[0];
+        assert!(
+            command.ends_with(&format!("--accept-data-loss={loss}")),
+            "{command}"
+        );
+        assert!(!was_bootstrapped(&world, "db"));
+
+        follow(&server, command, 0).await;
+        assert!(was_bootstrapped(&world, "db"));
+    }
+}
+
+#[tokio::test]
+async fn ordinary_clusters_are_recovered() {
+    let stopped_in_order = |hosts| {
+        let mut cluster = with_address("db", 2, hosts);
+        cluster.scale(0);
+        cluster
+    };
+    let terminated_at_once = |hosts| {
+        let mut cluster = left_gracefully(hosts);
+        let grastate = cluster.as_galera().grastate(0);
+        cluster.as_galera().put_grastate(1, &grastate);
+        cluster
+    };
+
+    for (cluster, loses_nothing_known) in [
+        (terminated_at_once("db-0.db,db-1.db,db-2.db,db-3.db"), true),
+        (terminated_at_once("db.shop.svc.cluster.local"), true),
+        (left_gracefully("db,garbd"), true),
+        (stopped_in_order("db,retired.example.org"), false),
+    ] {
+        let world = World::with([cluster, Cluster::galera("shop", "unrelated", 3)]);
+        let server = serve(&world, &Fates::default()).await;
+
+        let recovered = played(&server, RECOVER_FROM_ZERO, 0).await;
+        let plan = unwrapped(&recovered.stderr);
+        assert_eq!(
+            plan.contains("No known data is lost"),
+            loses_nothing_known,
+            "{plan}"
+        );
+    }
+}
