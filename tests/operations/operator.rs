@@ -238,3 +238,74 @@ async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
         .collect::<()>()
         .await;
 }
+
+/// Serves an outage whose members form a primary component again when the operator is suspended.
+async fn serve_returning(world: &Shared, after_return: fn(&mut Cluster)) -> Server {
+    let (world, has_returned) = (world.clone(), Mutex::new(false));
+    Server::start(move |request| {
+        let answer = world.answer(request);
+        let mut has_returned = has_returned.lock().unwrap();
+        if !*has_returned && steering(&world).0 == true {
+            *has_returned = true;
+            let mut world = world.lock();
+            let cluster = world.cluster("db");
+            cluster.as_galera().mark_safe(0);
+            cluster.as_galera().bootstrap(0, true);
+            cluster.scale(3);
+            cluster.member(0).pod = crate::support::world::Pod::Running { ready: true };
+            after_return(cluster);
+        }
+        answer
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_recovery_with_nothing_left_to_do_resumes_the_operator_and_ends() {
+    let all_joined: fn(&mut Cluster) = |_| ();
+    let two_have_left: fn(&mut Cluster) = |cluster| {
+        cluster.as_galera().disconnect(2);
+        cluster.as_galera().disconnect(1);
+    };
+    let chosen: &[&str] = &["galera", "bootstrap", "db-1", "-y"];
+
+    for (command, after_return, exit, expected) in [
+        (
+            RECOVER,
+            all_joined,
+            0,
+            "db is running: its members have formed",
+        ),
+        (RECOVER, two_have_left, 5, "have left the cluster"),
+        (chosen, all_joined, 5, "refused MDB712"),
+    ] {
+        let world = outage(forced);
+        let server = serve_returning(&world, after_return).await;
+
+        let run = played(&server, command, exit).await;
+
+        let output = format!("{}{}", run.stdout, run.stderr);
+        assert_eq!(run.stdout.matches(expected).count(), 1, "{output}");
+        assert_eq!(
+            (steering(&world), unfinished(&world)),
+            (free(), false),
+            "{output}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_stop_that_is_refused_after_the_suspension_resumes_the_operator() {
+    let world = World::with([cluster(false).operated()]);
+    world.lock().helpers.trial_log = Some("[Note] Starting MariaDB 11.8.9-MariaDB as process 1\n");
+    let server = serve(&world, &Fates::default()).await;
+
+    let refused = played(&server, STOP, 5).await;
+
+    assert!(
+        refused.stderr.contains("suspend mariadb-operator"),
+        "{}",
+        refused.stderr
+    );
+    assert_eq!((steering(&world), unfinished(&world)), (free(), false));
+}

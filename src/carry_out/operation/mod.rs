@@ -15,6 +15,7 @@ use crate::decide::operation::action::Checks;
 use crate::decide::operation::bootstrap::bootstrap_name;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::journal::{Operation, Outcome};
+use crate::decide::operation::manager::steering;
 use crate::decide::operation::plan::{Decision, Plan, Refusal, Step};
 use crate::decide::operation::primary_move::needs_logs;
 use crate::decide::operation::task::Task;
@@ -201,6 +202,13 @@ impl Run<'_> {
             }
             Ok(Decision::Done) if progress.agrees(Conclusion::Done, apart) => {
                 Err(self.done(held, operation.aborting, seen).await)
+            }
+            Ok(Decision::Refuse(refusal)) if operation.closing_steps(&seen).is_some() => {
+                // A cluster that has just formed again passes through states that do not last.
+                if progress.agrees(Conclusion::Refuse(refusal.rule), self.pace.settle) {
+                    return Err(Box::pin(self.close(held, seen, refusal)).await?);
+                }
+                Ok(())
             }
             Ok(Decision::Refuse(refusal))
                 if progress.agrees(Conclusion::Refuse(refusal.rule), Duration::ZERO) =>
@@ -492,6 +500,45 @@ impl Run<'_> {
                 .await?;
         }
         Ok(())
+    }
+
+    /// Ends a refused operation that has nothing left to do, once its closing steps are read back.
+    async fn close(
+        &self,
+        held: &mut Held<'_>,
+        mut seen: Snapshot,
+        refusal: Refusal,
+    ) -> Result<OperationEnd, OperationEnd> {
+        let mut steps = held
+            .operation()
+            .and_then(|operation| operation.closing_steps(&seen));
+        for _ in 0..ATTEMPTS {
+            // Each change is based on the object as it was read.
+            let Some(step) = steps.as_ref().and_then(|steps| steps.first()) else {
+                break;
+            };
+            self.last(held, &seen, std::slice::from_ref(step)).await?;
+
+            let Ok(next) = check(self.api, self.target, self.depth, None).await else {
+                break;
+            };
+            if steering::is_unread(&next) {
+                break;
+            }
+            seen = next;
+            steps = held
+                .operation()
+                .map(|operation| operation.steps_to_restore(&seen));
+        }
+
+        if steps.is_none_or(|steps| !steps.is_empty()) {
+            return Ok(leave(held, OperationEnd::Refused(refusal)).await);
+        }
+        held.end(Outcome::Refused).await.map_err(unwritten)?;
+        let restored = "the operation has ended, and has restored the settings that it changed";
+        Ok(OperationEnd::Refused(
+            refusal.because([restored.to_owned()]),
+        ))
     }
 
     /// Ends the operation if nothing was changed: there is nothing to resume or to abort.

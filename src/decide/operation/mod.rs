@@ -28,6 +28,7 @@ pub mod beginning;
 pub mod bootstrap;
 pub mod bootstrapping;
 pub mod choice;
+mod closing;
 pub mod departure;
 pub mod expand;
 pub mod formation;

@@ -15,7 +15,7 @@ use crate::decide::election::{
     elect_files,
 };
 use crate::decide::operation::manager;
-use crate::decide::recover::{Route, route, were_apart, writes};
+use crate::decide::recover::{Route, is_whole, route, were_apart, writes};
 use crate::decide::rules::galera::NO_PRIMARY_SEEN;
 use crate::decide::rules::operations as rules;
 use crate::model::disk::Disk;
@@ -420,7 +420,13 @@ fn reformed(seen: &Snapshot, memo: &Memo, now: Range) -> Decision {
             ..Plan::default()
         });
     }
-    match route(seen) {
+    // While mariadb-operator is being resumed, its agent leaves a bootstrap switch for a moment.
+    let route = if is_whole(seen) {
+        Route::Nothing
+    } else {
+        route(seen)
+    };
+    match route {
         // The chosen member was not bootstrapped, and its rows may be missing, so the operation is not complete.
         Route::Nothing | Route::Wait { .. } if memo.recovery.choice.is_some() => {
             Decision::Refuse(no_way(seen, &Route::Nothing))
@@ -789,8 +795,9 @@ fn no_way(seen: &Snapshot, route: &Route) -> Refusal {
                 "the cluster has a primary component, and {} does not rejoin it by itself",
                 pods.join(", ")
             );
-            let refusal =
-                Refusal::new(&rules::NEEDS_COPY, summary).because(members.values().cloned());
+            // One finding may be the reason for several members.
+            let reasons: BTreeSet<String> = members.values().cloned().collect();
+            let refusal = Refusal::new(&rules::NEEDS_COPY, summary).because(reasons);
             pods.iter().fold(refusal, |refusal, pod| {
                 refusal.plugin(&format!("rebuild {pod}"))
             })

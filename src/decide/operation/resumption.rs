@@ -34,6 +34,11 @@ impl Operation {
             self.adopt_changes(seen);
         }
         Ok(match self.next(seen)? {
+            // It is carried out once more, so that the refusal ends it.
+            Decision::Refuse(_) if self.closing_steps(seen).is_some() => Ok(Plan {
+                steps: self.closing_steps(seen).unwrap_or_default(),
+                ..Plan::default()
+            }),
             Decision::Refuse(refusal) => Err(match self.left_closed(seen) {
                 Some(closed) => refusal
                     .because([closed])

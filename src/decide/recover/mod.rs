@@ -206,6 +206,18 @@ fn of_members(seen: &Snapshot, findings: &[Finding]) -> Route {
     }
 }
 
+/// Whether every pod of the StatefulSet is Synced in one primary component with a valid state
+/// UUID. Unlike [`Route::Nothing`], it ignores findings about the next start.
+#[must_use]
+pub fn is_whole(seen: &Snapshot) -> bool {
+    let groups = Groups::of(seen);
+    let mut wanted = seen.objects.stateful_set.wanted();
+    match groups.primaries().collect::<Vec<_>>()[..] {
+        [only] => !only.state_uuid.is_nil() && wanted.all(|ordinal| is_synced(seen, ordinal)),
+        _ => false,
+    }
+}
+
 fn is_synced(seen: &Snapshot, ordinal: Ordinal) -> bool {
     let server = seen
         .members

@@ -16,7 +16,7 @@ use crate::decide::operation::gates::{AGREE, JOIN, together, wait};
 use crate::decide::operation::memo::{Memo, Recovery};
 use crate::decide::operation::plan::{Begun, Decision, Plan, Refusal, Step};
 use crate::decide::operation::stopped::Stopped;
-use crate::decide::recover::{Route, route};
+use crate::decide::recover::{Route, is_whole, route};
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
 use crate::decide::rules::operations as rules;
 use crate::model::names::Ordinal;
@@ -376,8 +376,33 @@ pub fn given_back(seen: &Snapshot, memo: &Memo, decision: Decision) -> Decision 
                 }),
             },
         },
+        // A whole cluster is returned with the same care as after a recovery.
+        Decision::Refuse(refusal)
+            if memo.recovery.elects()
+                && memo.bootstrap_node.is_none()
+                && is_whole(seen)
+                && changed_outside(seen, memo).is_none() =>
+        {
+            match given_back(seen, memo, Decision::Done) {
+                Decision::Done => Decision::Refuse(refusal),
+                remaining => remaining,
+            }
+        }
         other => other,
     }
+}
+
+/// The step that gives the operator its former settings in one change. `None`: it has them.
+pub fn restore_step(seen: &Snapshot, memo: &Memo) -> Option<Step> {
+    let (from, to) = (Steering::of(view(seen)?), last(memo.steering.as_ref()?));
+    (from != to).then(|| {
+        let description = "restore the settings of mariadb-operator";
+        Step::new(
+            "give back to mariadb-operator",
+            description,
+            Action::Steer { from, to },
+        )
+    })
 }
 
 /// Every step from a suspended operator to one with the settings `last`, as a forecast.

@@ -54,7 +54,7 @@ impl OperationMessages<'_> {
                 };
                 let done = self.completed(
                     "done",
-                    operation.task.summary(&seen, journal.stopped.as_ref()),
+                    operation.completion(&seen, journal.stopped.as_ref()),
                 );
                 images.into_iter().chain(remarks).fold(done, Ended::note)
             }
