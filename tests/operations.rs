@@ -14,6 +14,7 @@ mod failover;
 mod grace;
 mod habits;
 mod hold;
+mod init_containers;
 mod left;
 mod operated;
 mod operator;

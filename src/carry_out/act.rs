@@ -103,7 +103,7 @@ impl Hands<'_> {
                 });
             }
             Action::Recover { datadirs } => {
-                let positions = self.recover(set, datadirs, dry_run).await?;
+                let positions = self.recover(seen, datadirs, dry_run).await?;
                 return Ok(Learned {
                     positions,
                     ..Learned::default()
@@ -313,8 +313,19 @@ impl Hands<'_> {
                     Box::pin(self.dismiss(seen, *from)).await;
                 }
             }
-            Action::Bootstrap { ordinal, holds } => {
-                self.bootstrap(set, *ordinal, *holds, dry_run).await?
+            Action::Bootstrap {
+                ordinal,
+                holds,
+                host,
+            } => {
+                self.bootstrap(set, (*ordinal, *host), *holds, dry_run)
+                    .await?;
+            }
+            Action::BorrowHost { ordinal, .. } if !dry_run => {
+                match self.end_bootstrap_node(seen, *ordinal).await {
+                    Ok(()) | Err(Denied::Gone) => {}
+                    Err(denied) => return Err(denied),
+                }
             }
             Action::EndBootstrap { ordinal } if !dry_run => {
                 self.end_bootstrap_node(seen, *ordinal).await?
@@ -324,6 +335,7 @@ impl Hands<'_> {
             } if !dry_run => self.end_bootstrap_node(seen, *ordinal).await?,
             // Only the journal changes, or a dry run cannot test it.
             Action::EndBootstrap { .. }
+            | Action::BorrowHost { .. }
             | Action::Hold { .. }
             | Action::Unflag { .. }
             | Action::Record { .. }
@@ -554,10 +566,11 @@ impl Hands<'_> {
 
     async fn recover(
         &self,
-        set: &StatefulSet,
+        seen: &Snapshot,
         datadirs: &BTreeMap<Ordinal, String>,
         dry_run: bool,
     ) -> Result<BTreeMap<Ordinal, Recovered>, Denied> {
+        let set = &seen.objects.stateful_set;
         let template = self.template(set);
         let helper = |(ordinal, datadir): (&Ordinal, &String)| {
             template.helper(*ordinal, HelperKind::Recover, None, Some(datadir))
@@ -568,7 +581,7 @@ impl Hands<'_> {
             .collect::<Result<Vec<Helper>, String>>()
             .map_err(Denied::Refused)?;
         match self.helpers(set, &helpers, dry_run).await? {
-            Some(pods) => Ok(pods.recover(&helpers).await),
+            Some(pods) => Ok(pods.recover(&helpers, seen).await),
             None => Ok(BTreeMap::new()),
         }
     }
@@ -679,14 +692,14 @@ impl Hands<'_> {
     async fn bootstrap(
         &self,
         set: &StatefulSet,
-        ordinal: Ordinal,
+        (ordinal, host): (Ordinal, Option<Ordinal>),
         holds: bool,
         dry_run: bool,
     ) -> Result<(), Denied> {
-        let pod = match bootstrap::pod(
+        let pod = match bootstrap::pod_with_host(
             set,
             &self.set["spec"]["template"],
-            ordinal,
+            (ordinal, host.unwrap_or(ordinal)),
             holds,
             ServerOption::Bootstrap,
         ) {

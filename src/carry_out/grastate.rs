@@ -197,9 +197,8 @@ pub(super) async fn read_stateful_set(
             .pass(helpers, plan.helpers.clone(), options.mode, &mut agree)
             .await
         {
-            report
-                .recovered
-                .extend(Box::pin(helpers.recover(&plan.helpers)).await);
+            let recovered = Box::pin(helpers.recover(&plan.helpers, &report.seen)).await;
+            report.recovered.extend(recovered);
         }
         report.elect();
     }

@@ -1,10 +1,11 @@
 //! Helper pods: checked by a dry run, created, used, deleted. If this program dies, the Job controller ends and deletes them.
 
+mod init_containers;
 mod progress;
 mod trial;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -29,6 +30,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::recovered::{Recovered, RecoveredBy, from_helper};
+use crate::model::snapshot::Snapshot;
 use crate::observe::probe;
 use crate::process::Clock;
 
@@ -57,6 +59,8 @@ pub struct Helpers<'a> {
     check: Duration,
     /// Every Job that was requested and not yet deleted, by name: its uid, or `None` if there was no response.
     alive: RefCell<BTreeMap<String, Option<String>>>,
+    /// The Jobs whose pod an init container has kept from starting.
+    blocked_by_init: RefCell<BTreeSet<String>>,
     created: Cell<bool>,
     /// Whether one of them has run, or may have run.
     ran: Cell<bool>,
@@ -79,6 +83,7 @@ impl<'a> Helpers<'a> {
             clock,
             check,
             alive: RefCell::default(),
+            blocked_by_init: RefCell::default(),
             created: Cell::new(false),
             ran: Cell::new(false),
             overlap: false,
@@ -168,9 +173,13 @@ impl<'a> Helpers<'a> {
     }
 
     /// Recovers the position of every ordinal of `helpers`.
-    pub async fn recover(&self, helpers: &[Helper]) -> BTreeMap<Ordinal, Recovered> {
+    pub async fn recover(
+        &self,
+        helpers: &[Helper],
+        seen: &Snapshot,
+    ) -> BTreeMap<Ordinal, Recovered> {
         let recoveries = helpers.iter().map(|helper| async move {
-            let log = self.with_pod(helper, |pod| self.log(pod)).await;
+            let log = Box::pin(self.log_under_any_host_name(helper, seen)).await;
             let recovered = match log {
                 Ok(Fact::Known(log)) => from_helper(&log),
                 Ok(Fact::Unknown(why)) | Err(why) => Recovered {
@@ -475,16 +484,19 @@ impl<'a> Helpers<'a> {
             self.ran.set(
                 self.ran.get() || matches!(state, HelperProgress::Runs | HelperProgress::Ended),
             );
-            let waits = match (state, pod) {
-                (HelperProgress::Runs, Some(pod)) if running => return Ok(pod),
-                (HelperProgress::Ended, Some(pod)) if ended => return Ok(pod),
+            let waits = match (state, &pod) {
+                (HelperProgress::Runs, Some(pod)) if running => return Ok(pod.clone()),
+                (HelperProgress::Ended, Some(pod)) if ended => return Ok(pod.clone()),
                 (HelperProgress::Ended, _) => {
                     return Err(Why::Failed(
                         "its helper pod ended before it could be used".to_owned(),
                     ));
                 }
                 (HelperProgress::Fails(why), _) => {
-                    return Err(Why::Failed(format!("its helper pod does not start: {why}")));
+                    let log = self.note_blocked_start(helper, pod.as_ref()).await;
+                    return Err(Why::Failed(format!(
+                        "its helper pod does not start: {why}{log}"
+                    )));
                 }
                 (HelperProgress::Waits(why), _) => why,
                 (HelperProgress::Runs, _) => String::new(),
@@ -503,7 +515,8 @@ impl<'a> Helpers<'a> {
                 return Err(Why::Failed(if started {
                     format!("its helper pod did not finish within {seconds} s")
                 } else {
-                    format!("its helper pod did not start within {seconds} s: {waits}")
+                    let log = self.note_blocked_start(helper, pod.as_ref()).await;
+                    format!("its helper pod did not start within {seconds} s: {waits}{log}")
                 }));
             }
             sleep(self.check).await;

@@ -227,6 +227,16 @@ pub fn start_failure(log: &str) -> Option<StartFailure> {
     })
 }
 
+/// What the log of a failed container shows, as the end of a sentence about that container.
+#[must_use]
+pub fn describe_log(failure: &Fact<Option<StartFailure>>) -> String {
+    match failure {
+        Fact::Known(Some(failure)) => format!("; its log: {}", failure.line),
+        Fact::Known(None) => "; its log has no message".to_owned(),
+        Fact::Unknown(why) => format!("; its log could not be read: {why}"),
+    }
+}
+
 /// The line of a donor's log that shows that its server rejected the account of the last state transfer.
 #[must_use]
 pub fn refused_transfer(log: &str) -> Option<String> {

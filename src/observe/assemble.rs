@@ -78,6 +78,9 @@ fn not_running(set: &StatefulSet, pod: &Pod) -> Option<String> {
         return Some(format!("the pod is not on any node: {why}"));
     }
     let name = &set.layout.container;
+    if let Some(init) = pod.blocking_init_container(name) {
+        return Some(init.describe_as_init());
+    }
     let Some(container) = pod
         .containers
         .iter()

@@ -9,6 +9,7 @@ use crate::model::snapshot::Snapshot;
 
 use super::assemble;
 use super::depth::Depth;
+use super::logs;
 use super::members::{observe_members, take};
 
 /// Reads the pod `name`, and adds it as the member `ordinal` if the StatefulSet has no pod there.
@@ -39,6 +40,18 @@ pub async fn bootstrap_node(
     };
     let samples = observe_members(api, &alone, depth, None).await;
     take(&mut alone, samples);
+
+    let failed_runs = logs::of_failed_runs(api, &alone, depth.pod_timeout, None).await;
+    Box::pin(logs::tell(
+        api,
+        &mut alone,
+        failed_runs,
+        depth.pod_timeout,
+        None,
+    ))
+    .await;
+    seen.failed_starts.append(&mut alone.failed_starts);
+
     seen.members.append(&mut alone.members);
     for (_, member) in seen
         .members

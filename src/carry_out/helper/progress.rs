@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::decide::helper::CONTAINER;
-use crate::model::kubernetes::{Container, ContainerState, Pod};
+use crate::model::kubernetes::{ContainerState, Pod};
 
 /// The state of a helper pod.
 pub(super) enum HelperProgress {
@@ -14,21 +14,12 @@ pub(super) enum HelperProgress {
     Fails(String),
 }
 
-pub(super) fn has_failed(container: &Container) -> bool {
-    matches!(&container.state, ContainerState::Terminated(end) if end.exit_code != 0)
-}
-
 pub(super) fn progress(pod: &Pod) -> HelperProgress {
-    if let Some(container) = pod
-        .init_containers
-        .iter()
-        .find(|container| has_failed(container))
-        && let ContainerState::Terminated(end) = &container.state
-    {
-        return HelperProgress::Fails(format!(
-            "init container {} ended with exit code {}",
-            container.name, end.exit_code
-        ));
+    if let Some(init) = pod.blocking_init_container(CONTAINER) {
+        return match init.failed_exit_code() {
+            Some(_) => HelperProgress::Fails(init.describe_as_init()),
+            None => HelperProgress::Waits(init.describe_as_init()),
+        };
     }
     let state = pod
         .containers

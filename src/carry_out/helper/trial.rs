@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::decide::helper::switch::reached;
-use crate::decide::helper::{Helper, TrialResult};
+use crate::decide::helper::{CONTAINER, Helper, TrialResult};
 use crate::model::fact::{Fact, Why};
 
-use super::progress::{HelperProgress, has_failed, progress};
+use super::progress::{HelperProgress, progress};
 use super::{CreatedJob, Helpers, START_LIMIT, unread};
 
 /// How long a start program may take to start its server.
@@ -36,15 +36,18 @@ impl Helpers<'_> {
                 progress,
             );
             match (state, pod) {
-                // An init container may require something that only a member has.
                 (HelperProgress::Fails(why), Some(pod))
-                    if pod.init_containers.iter().any(has_failed) =>
+                    if pod.blocking_init_container(CONTAINER).is_some() =>
                 {
-                    return Ok(TrialResult::Unclear(why));
+                    return Ok(TrialResult::InitFailed(
+                        why + &self.init_log(Some(&pod)).await,
+                    ));
                 }
                 (HelperProgress::Fails(why), _) => return Ok(TrialResult::Missed(why)),
-                (HelperProgress::Waits(why), _) if began.elapsed() >= START_LIMIT => {
-                    return Ok(TrialResult::Unclear(why));
+                (HelperProgress::Waits(why), pod) if began.elapsed() >= START_LIMIT => {
+                    return Ok(TrialResult::Unclear(
+                        why + &self.init_log(pod.as_ref()).await,
+                    ));
                 }
                 (HelperProgress::Waits(_), _) | (_, None) => {}
                 (state, Some(pod)) => {

@@ -3,6 +3,7 @@
 
 mod backups;
 mod containers;
+mod host_name;
 mod manifest;
 mod plan;
 mod seeder;

@@ -25,6 +25,8 @@ pub enum TrialResult {
     Missed(String),
     /// No server was started, perhaps because the start program waits for what a trial does not have.
     Unclear(String),
+    /// An init container failed, perhaps for lack of something that only a real pod has.
+    InitFailed(String),
 }
 
 /// Makes the empty volume look like the data of a stopped member, so that the start program does the same as at a restart.

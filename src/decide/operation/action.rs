@@ -142,7 +142,12 @@ pub enum Action {
         ordinal: Ordinal,
         #[serde(default)]
         holds: bool,
+        /// The ordinal whose host name it takes. `None`: its own.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        host: Option<Ordinal>,
     },
+    /// Notes in the journal that the bootstrap pod of `ordinal` takes the host name of `host`, and deletes the one that did not start.
+    BorrowHost { ordinal: Ordinal, host: Ordinal },
     /// Stops here until the user has checked the data of the bootstrap node and resumes the operation (safety A10).
     Hold { ordinal: Ordinal },
     /// Deletes the bootstrap pod, whose server shuts down gracefully.
@@ -464,6 +469,7 @@ impl Action {
             | Self::Elect { .. }
             | Self::Hold { .. }
             | Self::BeginAgain { .. }
+            | Self::BorrowHost { .. }
             | Self::Load { .. } => NOTE,
             Self::Forget | Self::FinishPrimaryMove { .. } => Nature {
                 checks: Checks::One,
@@ -528,7 +534,12 @@ impl Action {
                 .as_ref()
                 .is_some_and(|state| state.seqno.is_some())
         };
-        matches!(self, Self::Write { change, .. } if writes(change))
+        match self {
+            Self::Write { change, .. } => writes(change),
+            // A trial start mounts no data.
+            Self::TryStart { reads, .. } => reads.is_empty(),
+            _ => false,
+        }
     }
 
     /// Whether it only lets the StatefulSet start more members. A joiner does no harm, whatever the network did a moment ago.

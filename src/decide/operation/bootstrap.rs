@@ -32,13 +32,27 @@ pub fn pod(
     holds: bool,
     told: ServerOption,
 ) -> Result<Value, String> {
-    let own = ordinal.pod(&set.name);
+    pod_with_host(set, template, (ordinal, ordinal), holds, told)
+}
+
+/// [`pod`] on the volumes of `ordinal`, with the host name and the labels of `host`.
+///
+/// # Errors
+/// As [`pod`].
+pub fn pod_with_host(
+    set: &StatefulSet,
+    template: &Value,
+    (ordinal, host): (Ordinal, Ordinal),
+    holds: bool,
+    told: ServerOption,
+) -> Result<Value, String> {
+    let own = host.pod(&set.name);
     let mut labels = template["metadata"]["labels"].clone();
     if !labels.is_object() {
         return Err("the pod template has no labels".to_owned());
     }
     labels["statefulset.kubernetes.io/pod-name"] = json!(own);
-    labels["apps.kubernetes.io/pod-index"] = json!(ordinal.to_string());
+    labels["apps.kubernetes.io/pod-index"] = json!(host.to_string());
     labels[LABEL] = json!(set.name);
     let mut annotations = template["metadata"]["annotations"].clone();
     if !annotations.is_object() {
@@ -48,7 +62,7 @@ pub fn pod(
     spec["restartPolicy"] = json!("Never");
     spec["hostname"] = json!(own);
     spec["subdomain"] = json!(set.service_name);
-    spec["volumes"] = json!(volumes(set, &spec, &own));
+    spec["volumes"] = json!(volumes(set, &spec, &ordinal.pod(&set.name)));
     if holds {
         let gates = spec["readinessGates"]
             .as_array()

@@ -22,6 +22,7 @@ use super::alone::{self, is_alone};
 use super::bootstrap::bootstrap_name;
 use super::gates::{AGREE, JOIN, LEAVE, galera, leaving, together_with_outsiders, wait};
 use super::hold::hold;
+use super::init_containers::after_blocked_start;
 use super::memo::Memo;
 use super::plan::{Decision, Plan, Refusal, Step};
 use super::procedure::Completion;
@@ -60,6 +61,11 @@ fn progress(
     }
     if let Some(pod) = pod.filter(|pod| pod.deletion.is_some()) {
         return Some(wait(format!("{} is stopping", pod.name), LEAVE));
+    }
+    if let Some(decision) =
+        pod.and_then(|pod| after_blocked_start(seen, memo, bootstrap_node.ordinal, pod))
+    {
+        return Some(decision);
     }
     if pod.is_some_and(|pod| end_of(seen, pod).is_none()) {
         return Some(with_bootstrap_node(seen, memo, bootstrap_node, now));
@@ -214,10 +220,11 @@ fn ends_always(seen: &Snapshot, pod: Option<&Pod>) -> Refusal {
 /// The range of the StatefulSet beside the bootstrap node: `joined` of the members above it, or of those below if there are more.
 pub(super) fn beside(memo: &Memo, bootstrap_node: BootstrapNode, joined: u32) -> Range {
     let (first, above) = (bootstrap_node.ordinal.0, above(memo, bootstrap_node));
-    let start = if above >= first.saturating_sub(memo.range.start) {
+    let lowest = lowest_joiner(memo);
+    let start = if above >= first.saturating_sub(lowest) {
         first + 1
     } else {
-        memo.range.start
+        lowest
     };
     Range {
         start,
@@ -225,12 +232,19 @@ pub(super) fn beside(memo: &Memo, bootstrap_node: BootstrapNode, joined: u32) ->
     }
 }
 
+/// The lowest ordinal that can run beside the bootstrap pod: not the one whose host name it has.
+fn lowest_joiner(memo: &Memo) -> u32 {
+    memo.recovery
+        .host
+        .map_or(memo.range.start, |host| host.0 + 1)
+}
+
 fn above(memo: &Memo, bootstrap_node: BootstrapNode) -> u32 {
     (memo.range.start + memo.range.replicas).saturating_sub(bootstrap_node.ordinal.0 + 1)
 }
 
 pub(super) fn others(memo: &Memo, bootstrap_node: BootstrapNode) -> u32 {
-    above(memo, bootstrap_node).max(bootstrap_node.ordinal.0.saturating_sub(memo.range.start))
+    above(memo, bootstrap_node).max(bootstrap_node.ordinal.0.saturating_sub(lowest_joiner(memo)))
 }
 
 /// How the server of the pod ended, if it has. Other containers may end at any time: nothing restarts them in this pod.
@@ -423,6 +437,7 @@ pub(super) fn bootstrapping(
     let found = Action::Bootstrap {
         ordinal: bootstrap_node.ordinal,
         holds,
+        host: memo.recovery.host,
     };
     steps.push(Step::new(format!("found in {pod}"), say, found).without_return());
     steps.extend(joining(seen, memo, bootstrap_node, 0));

@@ -9,7 +9,7 @@ use crate::decide::helper::{StateChange, TrialResult};
 use crate::model::fact::Fact;
 use crate::model::galera::Groups;
 use crate::model::grastate::Grastate;
-use crate::model::kubernetes::{ContainerState, StatefulSet};
+use crate::model::kubernetes::{Container, ContainerState, StatefulSet};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::{Member, Snapshot};
 use crate::model::topology::Topology;
@@ -18,6 +18,7 @@ use super::action::{Action, Range};
 use super::bootstrap::bootstrap_name;
 use super::bootstrapping::{beside, others};
 use super::goal::Goal;
+use super::init_containers::requires_template_change;
 use super::journal::{Journal, Operation};
 use super::manager;
 use super::rebuild::replica::{Renewed, is_held};
@@ -193,6 +194,8 @@ fn pod(seen: &Snapshot, ordinal: Ordinal, member: &Member) -> String {
         Some(ContainerState::Waiting { reason, .. }) => reason.clone(),
         Some(ContainerState::Unreported) | None => pod.phase.clone(),
     };
+    let init = pod.blocking_init_container(&seen.objects.stateful_set.layout.container);
+    let runs = init.map_or(runs, Container::describe_as_init);
     let galera = match &member.server {
         Fact::Known(server) => server
             .galera
@@ -288,6 +291,9 @@ impl Guide<'_> {
             return self.set_range(before);
         }
         if is_galera && !has_primary {
+            if operation.is_some_and(|operation| requires_template_change(seen, &operation.memo)) {
+                self.kubectl(&["edit", "statefulset", name]);
+            }
             if now.replicas == 0 && now.start != before.start {
                 now.start = before.start;
                 self.set_range(now);

@@ -5,6 +5,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::decide::helper::TrialResult;
 use crate::model::disk::StateFile;
 use crate::model::kubernetes::{StatefulSet, UpdateStrategy};
 use crate::model::names::Ordinal;
@@ -429,6 +430,17 @@ impl Operation {
                 }
             }
             Action::Form { .. } => memo.formed = true,
+            Action::TryStart { ordinal, .. }
+                if memo.recovery.elects()
+                    && memo.trial == Some(TrialResult::Reached)
+                    && ordinal.0 != memo.range.start =>
+            {
+                memo.recovery.elected_trial.clone_from(&learned.trial);
+            }
+            // No server has run in the bootstrap pod, so the election still holds.
+            Action::BorrowHost { host, .. } => {
+                (memo.recovery.host, memo.bootstrapped) = (Some(*host), false);
+            }
             Action::TryStart { .. } => memo.trial.clone_from(&learned.trial),
             Action::Reset { ordinal, .. } => drop(memo.recovery.unread.remove(ordinal)),
             _ => {}

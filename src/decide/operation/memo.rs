@@ -205,6 +205,12 @@ pub struct Recovery {
     pub generation: Option<i64>,
     #[serde(default, skip_serializing_if = "OutsideRecord::is_empty")]
     pub outside: OutsideRecord,
+    /// The trial start of the elected member. [`Memo::trial`] is that of the first ordinal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub elected_trial: Option<TrialResult>,
+    /// The ordinal whose host name the bootstrap pod has, if not its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<Ordinal>,
 }
 
 impl Recovery {

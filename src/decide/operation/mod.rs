@@ -36,6 +36,7 @@ pub mod gates;
 pub mod give_up;
 pub mod goal;
 mod hold;
+mod init_containers;
 pub mod intent;
 pub mod journal;
 pub mod learned;

@@ -116,6 +116,7 @@ impl Ready {
         is_required.then_some(Action::Bootstrap {
             ordinal,
             holds: self.memo.recovery.holds,
+            host: None,
         })
     }
 

@@ -42,7 +42,7 @@ use super::preflight::claim_going;
 use super::procedure::{Completion, Procedure};
 use super::recoverable::obstacle;
 use super::stopped::{BootstrapNode, Stopped};
-use super::{hold, outside, trial, zero};
+use super::{hold, init_containers, outside, trial, zero};
 
 pub(super) fn begin(
     asked: &RecoveryRequest,
@@ -193,6 +193,10 @@ fn after_election(
     });
     if let Some(refusal) = refusal {
         return Decision::Refuse(refusal);
+    }
+
+    if let Some(decision) = init_containers::after_trial(seen, memo, bootstrap_node.ordinal) {
+        return decision;
     }
 
     let bootstrap_steps = bootstrap_steps(seen, memo, bootstrap_node, now, &election);
@@ -482,12 +486,8 @@ fn looking(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
     let mut steps = Vec::new();
     // mariadb-operator bootstraps its clusters itself.
     if !is_alone(memo) && !manager::bootstraps(seen) && memo.recovery.files.is_empty() {
-        let any = memo
-            .recovery
-            .choice
-            .as_ref()
-            .map_or(Ordinal(memo.range.start), |choice| choice.ordinal);
-        steps.extend(trial::step(seen, memo, any, std::iter::empty()));
+        let first = Ordinal(memo.range.start);
+        steps.extend(trial::step(seen, memo, first, std::iter::empty()));
     }
     if set.deletes_claims_when_scaled {
         steps.push(Step::retain_claims());
@@ -582,7 +582,7 @@ fn bootstrap_steps(
     now: Range,
     election: &Election,
 ) -> Vec<Step> {
-    let mut steps = Vec::new();
+    let mut steps = Vec::from_iter(trial::step_for_elected(seen, memo, bootstrap_node.ordinal));
     let at = election.candidates[&bootstrap_node.ordinal].at();
     let behind = |ordinal: Ordinal| {
         election.candidates[&ordinal].at().map(|at| at.seqno) < at.map(|at| at.seqno)

@@ -27,6 +27,10 @@ impl Operation {
         self.memo
             .trial
             .take_if(|trial| *trial != TrialResult::Reached);
+        self.memo
+            .recovery
+            .elected_trial
+            .take_if(|trial| *trial != TrialResult::Reached);
         self.notice(seen);
         acknowledge(&mut self.memo);
         if !self.aborting {

@@ -18,10 +18,35 @@ pub(super) fn step(
     ordinal: Ordinal,
     reads: impl Iterator<Item = Ordinal>,
 ) -> Option<Step> {
+    let is_required = memo.trial.is_none() && seen.objects.stateful_set.layout.chart.is_none();
+    is_required.then(|| try_start_step(seen, memo, ordinal, reads))
+}
+
+/// The step that repeats a successful trial for the elected member: start programs and init
+/// containers often depend on the ordinal.
+pub(super) fn step_for_elected(seen: &Snapshot, memo: &Memo, elected: Ordinal) -> Option<Step> {
+    let is_required = memo.trial == Some(TrialResult::Reached)
+        && memo.recovery.elected_trial.is_none()
+        && memo.recovery.host.is_none()
+        && elected != Ordinal(memo.range.start);
+
+    let pod = seen.pod_name(elected);
+    is_required.then(|| {
+        let action = try_start_step(seen, memo, elected, std::iter::empty()).act;
+        let description = format!(
+            "test in a helper pod without data that {pod} starts while no other member runs"
+        );
+        Step::new(format!("try the start of {pod}"), description, action)
+    })
+}
+
+fn try_start_step(
+    seen: &Snapshot,
+    memo: &Memo,
+    ordinal: Ordinal,
+    reads: impl Iterator<Item = Ordinal>,
+) -> Step {
     let set = &seen.objects.stateful_set;
-    if memo.trial.is_some() || set.layout.chart.is_some() {
-        return None;
-    }
     let files = seen
         .members
         .get(&ordinal)
@@ -42,10 +67,10 @@ pub(super) fn step(
         datadir: datadir.unwrap_or_default(),
         reads,
     };
-    Some(Step {
+    Step {
         unasked: true,
         ..Step::new("try the start", say, act)
-    })
+    }
 }
 
 /// The refusal to stop or start anything, because of the trial.
@@ -62,8 +87,8 @@ pub(super) fn refusal(seen: &Snapshot, memo: &Memo, goal: Goal) -> Option<Refusa
             format!("{name} cannot be bootstrapped from its pod template"),
         ),
         // No server runs, so a failed start interrupts nothing.
-        TrialResult::Unclear(_) if goal != Goal::Stop => return None,
-        TrialResult::Unclear(why) => (
+        TrialResult::Unclear(_) | TrialResult::InitFailed(_) if goal != Goal::Stop => return None,
+        TrialResult::Unclear(why) | TrialResult::InitFailed(why) => (
             why,
             format!(
                 "{name} might not start again, so it is not stopped: in a trial its start program started no server"

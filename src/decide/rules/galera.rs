@@ -356,4 +356,12 @@ ahead or voted out, this deletes rows that only it has: save the files or a dump
 
 If there is no primary component, do not bootstrap this member before you have checked its data: the position that `--wsrep-recover` \
 reports for it cannot be compared with others.";
+
+    INIT_CONTAINER_BLOCKS = "MDB820", Error, "The member to bootstrap does not start while no other member runs",
+    "The bootstrap pod is made from the pod template, with its init containers. One of them fails, or the start program does not start the \
+server. Usually it waits for a running member, which does not exist during an outage. The refusal names the container and quotes its log.
+
+If only the first ordinal can start alone, the bootstrap pod takes that host name by itself. That requires three members or more, and a \
+data directory that does not depend on the pod name. Otherwise change the pod template so that the container succeeds, run the printed \
+commands, and restore the template when the cluster is healthy. No data is lost by this refusal.";
 }

@@ -60,6 +60,17 @@ impl Pod {
         }
     }
 
+    /// The init container that keeps `container` from starting: one that has failed, or else the
+    /// last one that runs. Those that run before it are sidecars.
+    #[must_use]
+    pub fn blocking_init_container(&self, container: &str) -> Option<&Container> {
+        let candidates = || self.init_containers_before(container).iter();
+        let is_running = |init: &&Container| matches!(init.state, ContainerState::Running { .. });
+        candidates()
+            .find(|init| init.failed_exit_code().is_some())
+            .or_else(|| candidates().rfind(is_running))
+    }
+
     /// Whether its node reports that this container has ended, or all of them.
     #[must_use]
     pub fn has_ended(&self, container: &str) -> bool {
@@ -122,6 +133,28 @@ pub struct Container {
     pub restarts: u32,
     pub state: ContainerState,
     pub last_end: Option<ContainerEnd>,
+}
+
+impl Container {
+    /// The exit code of its last run, if that failed and the container has not been restarted yet.
+    #[must_use]
+    pub fn failed_exit_code(&self) -> Option<i32> {
+        let end = match &self.state {
+            ContainerState::Terminated(end) => end,
+            ContainerState::Waiting { .. } => self.last_end.as_ref()?,
+            ContainerState::Running { .. } | ContainerState::Unreported => return None,
+        };
+        (end.exit_code != 0).then_some(end.exit_code)
+    }
+
+    /// One clause about a [`Pod::blocking_init_container`].
+    #[must_use]
+    pub fn describe_as_init(&self) -> String {
+        match self.failed_exit_code() {
+            Some(code) => format!("init container {} ended with exit code {code}", self.name),
+            None => format!("init container {} is running", self.name),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::super::server::{Answer, Request};
-use super::{Cluster, Shared, World, objects, restoring, volumes, watches};
+use super::{Cluster, Shared, World, init_containers, objects, restoring, volumes, watches};
 
 impl World {
     fn collect(&self, scope: Option<&str>, objects: impl Fn(&Cluster) -> Vec<Value>) -> Vec<Value> {
@@ -62,11 +62,13 @@ impl World {
                     .iter()
                     .flat_map(|cluster| cluster.seeding.given.keys().copied())
                     .collect();
-                [
-                    self.collect(scope, Cluster::pods),
-                    self.helpers.pods(scope, &given),
-                ]
-                .concat()
+                let mut helpers = self.helpers.pods(scope, &given);
+                for cluster in &self.clusters {
+                    helpers
+                        .iter_mut()
+                        .for_each(|pod| cluster.fail_init_container(pod));
+                }
+                [self.collect(scope, Cluster::pods), helpers].concat()
             }
             "persistentvolumeclaims" => self.collect(scope, Cluster::claims),
             "services" => self.collect(scope, Cluster::services),
@@ -150,6 +152,7 @@ impl Shared {
         }
         if let Some(answer) = restoring::answer(&mut world, &asked, request)
             .or_else(|| volumes::answer(&mut world, &asked, request))
+            .or_else(|| init_containers::answer(&asked, request))
         {
             return answer;
         }

@@ -38,6 +38,8 @@ pub struct Cluster {
     pub clients: Option<u32>,
     /// Its servers reject the account in `wsrep_sst_auth`.
     pub rejects_sst_account: bool,
+    /// The init container fails in helper and bootstrap pods with these host names.
+    pub init_fails_as: Vec<&'static str>,
     pub databases: Databases,
     /// Its author wrote it in ways of their own.
     pub habits: Option<Habits>,
@@ -198,6 +200,7 @@ impl Cluster {
             volumes: Volumes::default(),
             clients: None,
             rejects_sst_account: false,
+            init_fails_as: Vec::new(),
             databases: Databases::default(),
             habits: None,
         }

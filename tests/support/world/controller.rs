@@ -135,11 +135,18 @@ impl Cluster {
     fn tick_bootstrap_node(&mut self) {
         self.end_bootstrap_node();
         let fails = self.controller.bootstrap_node_fails;
+        let pod = self
+            .controller
+            .bootstrap_node
+            .as_ref()
+            .map(|node| &node.object);
+        let is_blocked = pod.is_some_and(|pod| self.init_fails_in(&pod["spec"]));
         let Some(bootstrap_node) = &mut self.controller.bootstrap_node else {
             return;
         };
         let ordinal = bootstrap_node.ordinal;
         match bootstrap_node.state {
+            State::Starting if is_blocked => {}
             State::Starting => {
                 bootstrap_node.state = if fails { State::Ended } else { State::Running };
                 self.as_galera().bootstrap(ordinal, !fails);
@@ -244,6 +251,16 @@ impl Cluster {
         let wanted: Vec<u32> =
             (self.controller.start..self.controller.start + self.replicas).collect();
         for ordinal in wanted {
+            let bootstrap_pod = self
+                .controller
+                .bootstrap_node
+                .as_ref()
+                .map(|node| &node.object);
+            assert!(
+                bootstrap_pod.is_none_or(|pod| pod["spec"]["hostname"] != self.pod(ordinal)),
+                "two pods have the host name {}",
+                self.pod(ordinal)
+            );
             if !self.members.contains_key(&ordinal) {
                 self.grow(ordinal);
             }
@@ -320,6 +337,7 @@ impl Cluster {
             "containerStatuses": [{ "name": "mariadb", "image": self.image, "imageID": "i@sha256:1", "ready": running,
                 "restartCount": 0, "state": state, "lastState": {} }],
         });
+        self.fail_init_container(&mut object);
         Some(object)
     }
 
@@ -572,9 +590,8 @@ fn create(world: &mut World, namespace: &str, mut object: Value) -> Answer {
     if cluster.bootstrap_node().is_some() {
         return Answer::error(409, format!("pods \"{name}\" already exists"));
     }
-    let ordinal: u32 = object["spec"]["hostname"]
-        .as_str()
-        .unwrap()
+    let ordinal: u32 = name
+        .trim_end_matches("-bootstrap")
         .rsplit('-')
         .next()
         .unwrap()

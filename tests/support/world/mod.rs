@@ -23,6 +23,7 @@ mod exec;
 pub mod galera;
 mod habits;
 pub mod helpers;
+mod init_containers;
 mod objects;
 mod operator;
 pub mod replication;

@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::{DATADIR, ELSEWHERE, FILES, Kind, Layout, PASSWORDS, Plain, Shape};
+use super::{
+    CLIENT_SERVICE, DATADIR, ELSEWHERE, FILES, Kind, Layout, NAME, PASSWORDS, Plain, Shape,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Habit {
@@ -30,6 +32,8 @@ pub enum Habit {
     EmptyDir,
     /// A second StatefulSet, scaled to 0, whose pods join the Galera cluster of the first.
     SecondSet,
+    /// An init container fails on every ordinal but the first while no Galera member is Ready.
+    InitNeedsMember,
 }
 
 impl Habit {
@@ -66,12 +70,16 @@ impl Habit {
             Self::TlsRequired => "tls_required",
             Self::EmptyDir => "empty_dir",
             Self::SecondSet => "second_set",
+            Self::InitNeedsMember => "init_needs_member",
         }
     }
 
     /// One server shows most of them.
     pub(super) fn kind(self) -> Kind {
-        if matches!(self, Self::Ordinals | Self::SecondSet) {
+        if matches!(
+            self,
+            Self::Ordinals | Self::SecondSet | Self::InitNeedsMember
+        ) {
             Kind::Galera
         } else {
             Kind::Single
@@ -167,6 +175,7 @@ impl Habit {
                 &mut pod["volumes"],
                 json!({"name": self.layout().claim, "emptyDir": {}}),
             ),
+            Self::InitNeedsMember => add_waiting_init_container(pod),
             Self::Sidecar => pod["containers"] = json!([sleeper("beside"), server.clone()]),
             _ => {}
         }
@@ -176,6 +185,32 @@ impl Habit {
             push(&mut pod["containers"][0]["env"], named);
         }
     }
+}
+
+/// It shares a volume with the server, so that helper pods run it, too.
+fn add_waiting_init_container(pod: &mut Value) {
+    let script = format!(
+        "[ \"$(hostname)\" = {NAME}-0 ] || timeout 3 bash -c 'exec 3<>/dev/tcp/{CLIENT_SERVICE}/3306' 2>/dev/null \
+         || {{ echo 'no member is Ready'; exit 1; }}"
+    );
+    let mount = json!({"name": "prepared", "mountPath": "/prepared"});
+    let server = &pod["containers"][0];
+    let init = json!({
+        "name": "wait-for-member", "image": server["image"], "imagePullPolicy": "IfNotPresent",
+        "command": ["bash", "-c", script], "volumeMounts": [mount],
+    });
+
+    let mut init_containers = pod["initContainers"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
+    init_containers.push(init);
+    pod["initContainers"] = json!(init_containers);
+    push(&mut pod["containers"][0]["volumeMounts"], mount);
+    push(
+        &mut pod["volumes"],
+        json!({"name": "prepared", "emptyDir": {}}),
+    );
 }
 
 fn second_set(first: &Value) -> Value {

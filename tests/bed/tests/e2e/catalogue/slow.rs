@@ -105,6 +105,14 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             )],
         ),
         group(
+            Shape::habit(Habit::InitNeedsMember, one),
+            &[(
+                "recover::init_needs_member",
+                SPOILS,
+                recover::init_needs_member,
+            )],
+        ),
+        group(
             elsewhere,
             &[("recover::all_killed", KEEPS, recover::all_killed)],
         ),

@@ -296,3 +296,50 @@ pub fn chosen_behind(stage: &Stage) -> Result<()> {
         acknowledged: None,
     })
 }
+
+/// The first ordinal misses rows, and only its pod can start while no member is Ready.
+pub fn init_needs_member(stage: &Stage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let history = stage.wsrep(0)?.state_uuid;
+    let start_at = |start: u32, replicas: u32| {
+        let patch =
+            serde_json::json!({"spec": {"ordinals": {"start": start}, "replicas": replicas}});
+        cluster.kubectl(&[
+            "patch",
+            "statefulset/db",
+            "--type=merge",
+            "-p",
+            &patch.to_string(),
+        ])
+    };
+    let wait_for_deletion = |pod| cluster.kubectl(&["wait", "--for=delete", pod, "--timeout=60s"]);
+
+    start_at(1, 2)?;
+    wait_for_deletion("pod/db-0")?;
+    outage::write_rows(stage, &cluster.pod(1)?)?;
+    start_at(1, 0)?;
+    wait_for_deletion("pod/db-1")?;
+    cluster.kubectl(&[
+        "patch",
+        "statefulset/db",
+        "--type=merge",
+        "-p",
+        r#"{"spec":{"ordinals":null}}"#,
+    ])?;
+
+    let recovered = run(stage, &["galera", "recover", "-y", "--replicas", "3"])?;
+    recovered.ended(0, "done")?;
+    recovered.bootstrapped_from(&["db-1"])?;
+    ensure!(
+        recovered.told().contains("no member is Ready"),
+        "{}",
+        recovered.told()
+    );
+
+    is_whole(stage, &history)?;
+    holds_what_the_majority_wrote(stage, &recovered)?;
+    stage.said(
+        "only the first ordinal can start alone, and it is behind",
+        &recovered.said(),
+    )
+}

@@ -1,0 +1,50 @@
+//! A helper pod on the volume of one ordinal, with the host name of another.
+
+use serde_json::{Value, json};
+
+use crate::model::names::Ordinal;
+use crate::model::snapshot::Snapshot;
+
+use super::Helper;
+
+impl Helper {
+    /// The same helper under the name of the lowest ordinal. `None`: it has that name already, or
+    /// the name selects the data directory on the volume.
+    #[must_use]
+    pub fn under_first_host_name(&self, snapshot: &Snapshot) -> Option<Self> {
+        // `ordinals.start` may be shifted by an earlier bootstrap of the same recovery.
+        let set = &snapshot.objects.stateful_set;
+        let claims = snapshot.objects.claims.known().into_iter().flatten();
+        let first: Ordinal = claims
+            .filter_map(|claim| set.ordinal_of_claim(&claim.name))
+            .min()?;
+        if first == self.ordinal || set.layout.folder_by_pod {
+            return None;
+        }
+
+        let (own_name, first_name) = (self.ordinal.pod(&set.name), first.pod(&set.name));
+        let mut renamed = self.clone();
+        let spec = &mut renamed.job["spec"]["template"]["spec"];
+        spec["hostname"] = json!(first_name);
+
+        for kind in ["containers", "initContainers"] {
+            let containers = elements_mut(spec, kind);
+            let variables = containers.flat_map(|container| elements_mut(container, "env"));
+            for variable in variables.filter(|variable| variable["value"] == own_name) {
+                variable["value"] = json!(first_name);
+            }
+        }
+        Some(renamed)
+    }
+}
+
+fn elements_mut<'a>(
+    object: &'a mut Value,
+    field: &str,
+) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    object
+        .get_mut(field)
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+}
