@@ -26,7 +26,7 @@ use crate::process::Clock;
 
 use super::drain::drain;
 use super::helper::Helpers;
-use super::server::{acknowledge, convert, demote, open, told};
+use super::server::{acknowledge, convert, demote, open, set_weight, told};
 use super::spec::{self, Changed};
 use super::unflag::unflag;
 
@@ -241,6 +241,9 @@ impl Hands<'_> {
                 ))
                 .await?;
             }
+            Action::SetWeight { ordinal, weight } if !dry_run => {
+                Box::pin(set_weight(self.api, &PodRef::of(set, *ordinal), *weight)).await?;
+            }
             Action::Drain { ordinal, seconds } if !dry_run => {
                 Box::pin(drain(
                     self.api,
@@ -347,6 +350,7 @@ impl Hands<'_> {
             | Action::BeginPrimaryMove { .. }
             | Action::FinishPrimaryMove { .. }
             | Action::Acknowledge { .. }
+            | Action::SetWeight { .. }
             | Action::Drain { .. }
             | Action::Seal { .. }
             | Action::Save { .. }

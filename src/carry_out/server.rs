@@ -61,6 +61,26 @@ pub(super) async fn open(api: &Api, pod: &PodRef) -> Result<(), Denied> {
     told(api, pod, &["SET GLOBAL read_only = OFF"]).await
 }
 
+/// Sets `pc.weight` of the Galera member in `pod`.
+///
+/// # Errors
+/// [`Denied`].
+pub(super) async fn set_weight(api: &Api, pod: &PodRef, weight: u32) -> Result<(), Denied> {
+    let by_options = format!("SET GLOBAL wsrep_provider_options = 'pc.weight={weight}'");
+    match told(api, pod, &[by_options]).await {
+        // With the plugin wsrep-provider, each option is a variable of its own (seen on 11.8).
+        Err(Denied::Refused(error)) if error.starts_with("1210 ") => {
+            told(
+                api,
+                pod,
+                &[format!("SET GLOBAL wsrep_provider_pc_weight = {weight}")],
+            )
+            .await
+        }
+        result => result,
+    }
+}
+
 /// Sets how long the server of `pod` waits for the acknowledgement of a replica.
 ///
 /// # Errors

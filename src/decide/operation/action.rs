@@ -276,6 +276,8 @@ pub enum Action {
     Unpark { ordinal: Ordinal },
     /// Sets how long a primary waits for the acknowledgement of a replica (`rpl_semi_sync_master_timeout`).
     Acknowledge { ordinal: Ordinal, milliseconds: u64 },
+    /// Sets the quorum weight (`pc.weight`) of a running Galera member.
+    SetWeight { ordinal: Ordinal, weight: u32 },
     /// Makes these servers read-only or writable.
     Seal {
         ordinals: Vec<Ordinal>,
@@ -437,6 +439,7 @@ impl Action {
             Self::Unflag { .. }
             | Self::MakeReadOnly { .. }
             | Self::Acknowledge { .. }
+            | Self::SetWeight { .. }
             | Self::Seal {
                 read_only: true, ..
             } => STATEMENT,

@@ -16,7 +16,7 @@ use crate::model::snapshot::Snapshot;
 use super::memo::Scale;
 use super::steps::keep;
 use super::whole::whole;
-use super::{outwards, seeding};
+use super::{joiner, outwards, seeding};
 
 /// The next step of the abort.
 pub fn back(seen: &Snapshot, memo: &Memo, scale: &Scale, begun: &[Begun]) -> Decision {
@@ -25,9 +25,32 @@ pub fn back(seen: &Snapshot, memo: &Memo, scale: &Scale, begun: &[Begun]) -> Dec
     }
     let set = &seen.objects.stateful_set;
     let back = reverting_ranges(memo, begun, Range::of(set));
-    if let Some(wait) = waits(seen, scale, begun, back.as_deref()) {
+    let (now, history) = (Range::of(set), scale.history);
+
+    if back.is_some()
+        && now.end() >= memo.range.end()
+        && let Some(step) = history.and_then(|history| joiner::deletion_step(seen, now, history))
+    {
+        return Decision::Go(Plan {
+            steps: vec![step],
+            ..Plan::default()
+        });
+    }
+
+    let removes_newest = back
+        .iter()
+        .flatten()
+        .next()
+        .is_some_and(|(from, to)| to.replicas < from.replicas);
+    let before_removal = history
+        .filter(|_| removes_newest && leaving(seen, now).is_none())
+        .and_then(|history| joiner::steps_before_removal(seen, now, history));
+    if before_removal.is_none()
+        && let Some(wait) = waits(seen, scale, begun, back.as_deref())
+    {
         return wait;
     }
+
     // If another client has changed the range, it is left as it is.
     let back = back.unwrap_or_default();
     // The volumes of members that are removed again stay, whatever `whenScaled` is by now (safety B2).
@@ -36,10 +59,12 @@ pub fn back(seen: &Snapshot, memo: &Memo, scale: &Scale, begun: &[Begun]) -> Dec
         .then(keep)
         .into_iter()
         .collect();
+    steps.extend(before_removal.into_iter().flatten());
     steps.extend(
         back.into_iter()
             .map(|(from, to)| step(seen, scale, from, to)),
     );
+    steps.extend(joiner::weight_restoration_step(seen, begun));
     steps.extend(seeding::unused(seen, scale));
     steps.extend(retained(seen, begun));
     if steps.is_empty() {

@@ -7,10 +7,12 @@
 mod back;
 pub(super) mod completion;
 mod inwards;
+mod joiner;
 mod kind;
 mod left;
 mod memo;
 mod outwards;
+mod probes;
 mod seeding;
 mod stale;
 pub(super) mod steps;
@@ -265,7 +267,7 @@ fn decide(seen: &Snapshot, memo: &Memo, scale: &Scale) -> Result<Decision, Why> 
         return outwards::next(seen, memo, scale, now);
     }
     Ok(match whole(seen, scale, now) {
-        Err(why) => outwards::waits(seen, memo, now, why),
+        Err(why) => outwards::waits(seen, memo, scale, now, why),
         Ok(()) => match around(seen, memo, Vec::new()) {
             steps if steps.is_empty() => Decision::Done,
             steps => Decision::Go(Plan {

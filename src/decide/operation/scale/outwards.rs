@@ -1,7 +1,7 @@
 //! Adds members. A Galera cluster gets the next one when all are Synced with exactly each other.
 
 use crate::decide::operation::action::Range;
-use crate::decide::operation::gates::{AGREE, JOIN, galera, wait};
+use crate::decide::operation::gates::{AGREE, JOIN, galera, synced, wait};
 use crate::decide::operation::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::rebuild::held_back;
@@ -14,7 +14,7 @@ use super::memo::Scale;
 use super::stale::{self, Lying};
 use super::steps::{arithmetic, around, names};
 use super::whole::whole;
-use super::{kind, seeding};
+use super::{kind, probes, seeding};
 
 pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<Decision, Why> {
     match (&scale.seeding, scale.history) {
@@ -24,7 +24,7 @@ pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<D
         (None, Some(_)) => {}
     }
     if let Err(why) = whole(seen, scale, now) {
-        return Ok(waits(seen, memo, now, why));
+        return Ok(waits(seen, memo, scale, now, why));
     }
     let Lying {
         mut steps,
@@ -54,10 +54,17 @@ pub fn next(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Result<D
 }
 
 /// The wait for a new member, with the reason why it has not joined yet.
-pub fn waits(seen: &Snapshot, memo: &Memo, now: Range, why: String) -> Decision {
+pub fn waits(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range, why: String) -> Decision {
     let Some(newest) = newest(memo, now) else {
         return wait(why, AGREE);
     };
+    let is_unsynced = scale
+        .history
+        .is_some_and(|history| synced(seen, newest, history).is_err());
+    if is_unsynced && let Some(refusal) = probes::refuse_after_kill(seen, newest, scale.replicas) {
+        return Decision::Refuse(refusal);
+    }
+
     let name = seen.pod_name(newest);
     let why = match seen
         .members
@@ -72,7 +79,7 @@ pub fn waits(seen: &Snapshot, memo: &Memo, now: Range, why: String) -> Decision 
         }
         Some(pod) => match &pod.unscheduled {
             Some(unscheduled) => format!("{name} cannot be scheduled: {unscheduled}"),
-            None => why,
+            None => probes::predicted_kill(seen, newest).unwrap_or(why),
         },
     };
     wait(why, JOIN)
@@ -114,6 +121,7 @@ pub fn stop_second(seen: &Snapshot, memo: &Memo, now: Range) -> Option<Step> {
 
 fn notes(seen: &Snapshot, memo: &Memo, scale: &Scale, now: Range) -> Vec<String> {
     let mut notes: Vec<String> = copies(seen, scale, now).into_iter().collect();
+    notes.extend(probes::warning(seen));
     let groups = Groups::of(seen);
     let quorum = groups.primaries().next().and_then(|one| one.quorum(seen));
     let added = now

@@ -214,7 +214,7 @@ pub fn next(
     now: Range,
 ) -> Result<Decision, Why> {
     if let Err(why) = in_step(seen, seeding) {
-        return Ok(outwards::waits(seen, memo, now, why));
+        return Ok(outwards::waits(seen, memo, scale, now, why));
     }
     let LeftoverHandling {
         mut steps,

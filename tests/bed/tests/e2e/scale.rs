@@ -618,3 +618,37 @@ fn kill_when(stage: &Stage, to: u32, is_so: impl Fn(u64) -> bool) -> Result<()> 
 fn set(stage: &Stage) -> Result<Value> {
     stage.cluster.get("statefulset/db")
 }
+
+/// The SST to a third member stalls, so that its liveness probe kills it.
+pub fn probe_kills_joiner(stage: &Stage) -> Result<()> {
+    let writers = Writers::start(
+        &stage.cluster,
+        &Target::Any,
+        2,
+        &stage.folder.join("acknowledged"),
+    )?;
+    thread::sleep(Duration::from_secs(2));
+    let written = writers.stop()?;
+
+    let (refused, stalled_sst) = thread::scope(|scope| {
+        let scaling = scope.spawn(|| scale(stage, 3, &[], 5));
+        let stalled_sst = stage.hold_copy();
+        (scaling.join(), stalled_sst)
+    });
+    let refused = refused.map_err(|_| anyhow::anyhow!("the thread of `scale` panicked"))??;
+    ensure!(
+        refused.stderr.contains("liveness probe"),
+        "no warning: {}",
+        refused.stderr
+    );
+    says(&refused, "because its liveness probe fails")?;
+
+    drop(stalled_sst?);
+    plugin(stage, &["operation", "abort", "db", "-y"], 0)?;
+    whole(stage, 2)?;
+    oracle::check(&stage.cluster, &written.acknowledged)?;
+    stage.said(
+        "a liveness probe kills the joiner during its SST",
+        "`scale` named the probe; `operation abort` removed the joiner",
+    )
+}

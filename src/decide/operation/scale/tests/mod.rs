@@ -1,3 +1,4 @@
+mod joiner;
 mod seeding;
 mod stale;
 
@@ -522,7 +523,7 @@ fn members_come_one_by_one() {
 }
 
 #[test]
-fn a_newcomer_that_never_joined_may_go_and_one_that_takes_a_copy_stays() {
+fn a_newcomer_that_never_joined_is_removed_by_an_abort() {
     let mut seen = healthy_galera();
     let memo = begun(&to(4), &seen).unwrap();
     let step = plan(&seen, &memo).unwrap().steps.remove(0);
@@ -536,13 +537,6 @@ fn a_newcomer_that_never_joined_may_go_and_one_that_takes_a_copy_stays() {
         panic!("{:?}", undo(&seen, &operation))
     };
     assert_eq!(ids(&back), ["back to replicas 3, ordinals.start 0"]);
-    // The others count it: a transfer is under way.
-    let mut row = galera_of(&mut seen, 0).view[2].clone();
-    (row.uuid, row.name) = (Uuid::from_u128(77), "db-3".to_owned());
-    for ordinal in 0..3 {
-        galera_of(&mut seen, ordinal).view.push(row.clone());
-    }
-    assert!(matches!(undo(&seen, &operation), Decision::Wait { .. }));
     // Deleted volumes do not come back.
     operation.begun[0].no_return = true;
     let Decision::Refuse(refusal) = undo(&seen, &operation) else {

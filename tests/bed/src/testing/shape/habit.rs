@@ -34,6 +34,8 @@ pub enum Habit {
     SecondSet,
     /// An init container fails on every ordinal but the first while no Galera member is Ready.
     InitNeedsMember,
+    /// No startup probe, and a liveness probe that kills a Galera joiner after 40 s.
+    ShortLiveness,
 }
 
 impl Habit {
@@ -71,6 +73,7 @@ impl Habit {
             Self::EmptyDir => "empty_dir",
             Self::SecondSet => "second_set",
             Self::InitNeedsMember => "init_needs_member",
+            Self::ShortLiveness => "short_liveness",
         }
     }
 
@@ -78,7 +81,7 @@ impl Habit {
     pub(super) fn kind(self) -> Kind {
         if matches!(
             self,
-            Self::Ordinals | Self::SecondSet | Self::InitNeedsMember
+            Self::Ordinals | Self::SecondSet | Self::InitNeedsMember | Self::ShortLiveness
         ) {
             Kind::Galera
         } else {
@@ -176,6 +179,11 @@ impl Habit {
                 json!({"name": self.layout().claim, "emptyDir": {}}),
             ),
             Self::InitNeedsMember => add_waiting_init_container(pod),
+            Self::ShortLiveness => {
+                server["startupProbe"] = Value::Null;
+                server["livenessProbe"]["initialDelaySeconds"] = json!(25);
+                server["livenessProbe"]["periodSeconds"] = json!(5);
+            }
             Self::Sidecar => pod["containers"] = json!([sleeper("beside"), server.clone()]),
             _ => {}
         }

@@ -113,6 +113,17 @@ fn operations(one: Version, other: Version) -> Vec<Group> {
             )],
         ),
         group(
+            Shape {
+                members: 2,
+                ..Shape::habit(Habit::ShortLiveness, one)
+            },
+            &[(
+                "scale::probe_kills_joiner",
+                SPOILS,
+                scale::probe_kills_joiner,
+            )],
+        ),
+        group(
             elsewhere,
             &[("recover::all_killed", KEEPS, recover::all_killed)],
         ),
