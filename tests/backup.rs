@@ -599,3 +599,63 @@ fn a_backup_ends_when_its_client_dies() {
     );
     assert_eq!(shell.wait().unwrap().code(), Some(1));
 }
+
+const RELEASED: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/fixtures/backups-e6c7f58"
+);
+
+/// The trials `released::` restore them on real servers.
+#[tokio::test]
+async fn the_backups_of_an_earlier_release_are_listed_and_verified() {
+    let (world, store) = (replicating(), Store::start().await);
+    let released = Path::new(RELEASED);
+    for name in files(&released.join("s3")) {
+        let object = fs::read(released.join("s3").join(&name)).unwrap();
+        store.objects.lock().unwrap().kept.insert(name, object);
+    }
+    let snapshot =
+        serde_json::from_slice(&fs::read(released.join("snapshot.json")).unwrap()).unwrap();
+    world
+        .lock()
+        .backups
+        .snapshots
+        .insert("monday".to_owned(), snapshot);
+    let server = world.serve().await;
+    let run = async |args: &[&str]| {
+        let run = run_in(&server, args, QUICK, &store.env()).await;
+        assert_eq!(run.exit, 0, "{args:?}: {}", run.stderr);
+        run.stdout
+    };
+
+    for (place, names) in [
+        (
+            format!("{RELEASED}/local"),
+            &["logical.sql", "lost-found", "physical.xb"][..],
+        ),
+        (format!("{RELEASED}/pvc"), &["data", "logical", "physical"]),
+        ("s3://shop".to_owned(), &["logical", "physical"]),
+    ] {
+        let listed = run(&["backup", "list", &place]).await;
+        for name in names {
+            assert!(listed.contains(name), "{name}: {listed}");
+            let verified = run(&["backup", "verify", &format!("{place}/{name}")]).await;
+            assert!(!verified.contains("lost+found"), "{verified}");
+        }
+    }
+    assert!(
+        run(&["backup", "list", "volumesnapshot/"])
+            .await
+            .contains("monday")
+    );
+    run(&[
+        "restore",
+        "db",
+        "-y",
+        "--method",
+        "physical",
+        "--from",
+        "volumesnapshot/monday",
+    ])
+    .await;
+}

@@ -29,6 +29,7 @@ mod scale;
 mod screens;
 mod seeding;
 mod stored;
+mod stored_e6c7f58;
 mod switchover;
 mod unread;
 mod upgrade;

@@ -18,6 +18,10 @@ use crate::model::undertaking::JOURNAL_LABEL as LABEL;
 use crate::process::Clock;
 
 const PARTS: [&str; 3] = ["current", "stopped", "history"];
+/// The format that this version writes, and the newest that it reads. Journals without the key
+/// `format` are of format 1 or 2: the second only has more kinds of operations. Fields with a
+/// default do not change the format; a change that an older version would misread does.
+const FORMAT: u32 = 2;
 /// The key of an operation that `--give-up` ended.
 pub const GIVEN_UP: &str = "givenUp";
 const PAUSE: Duration = Duration::from_millis(100);
@@ -254,6 +258,7 @@ impl<'a> Held<'a> {
         let current =
             serde_json::to_value(&journal.current).map(|current| task::stored(current).to_string());
         let mut data = json!({
+            "format": FORMAT.to_string(),
             "setUid": journal.set_uid,
             "current": part(journal.current.is_some(), current)?,
             "stopped": part(journal.stopped.is_some(), serde_json::to_string(&journal.stopped))?,
@@ -297,7 +302,7 @@ pub async fn record_backup(
     if !matches!(merged, Err(Denied::Gone)) {
         return merged.map(drop);
     }
-    let data = json!({"setUid": set_uid, "backup": text});
+    let data = json!({"format": FORMAT.to_string(), "setUid": set_uid, "backup": text});
     create(
         api,
         Resource::ConfigMaps,
@@ -388,7 +393,8 @@ impl StoredJournal {
                 data["stopped"] = Value::Null;
             }
         } else {
-            // Other parts that cannot be parsed would also prevent every command.
+            // A newer format, and other parts that cannot be parsed, would also prevent every command.
+            data["format"] = json!(FORMAT.to_string());
             let history = part::<Vec<Past>>(&self.map["data"], "history");
             let stopped = part::<Stopped>(&self.map["data"], "stopped");
             for (key, broken) in [("history", history.is_err()), ("stopped", stopped.is_err())] {
@@ -432,6 +438,15 @@ async fn load(api: &Api, target: &Target) -> Result<(Option<String>, Journal), D
 /// Which part cannot be parsed, as one sentence.
 pub fn parse(map: &Value) -> Result<Journal, String> {
     let data = &map["data"];
+    if let Some(format) = data["format"]
+        .as_str()
+        .filter(|format| !format.parse().is_ok_and(|format: u32| format <= FORMAT))
+    {
+        return Err(format!(
+            "it has format {format}, and this version reads formats up to {FORMAT}: upgrade kubectl mariadb"
+        ));
+    }
+
     let [current, stopped, history] = PARTS;
     Ok(Journal {
         set_uid: data["setUid"].as_str().unwrap_or_default().to_owned(),

@@ -3,7 +3,7 @@ use serde_json::Value;
 use crate::decide::operation::journal::Operation;
 use crate::decide::operation::task::{restored, stored};
 
-const JOURNALS: [&str; 7] = [
+const JOURNALS: [&str; 14] = [
     include_str!("../../../../tests/fixtures/journals/rebuild.json"),
     include_str!("../../../../tests/fixtures/journals/restart.json"),
     include_str!("../../../../tests/fixtures/journals/scale-in.json"),
@@ -11,6 +11,13 @@ const JOURNALS: [&str; 7] = [
     include_str!("../../../../tests/fixtures/journals/start.json"),
     include_str!("../../../../tests/fixtures/journals/stop.json"),
     include_str!("../../../../tests/fixtures/journals/upgrade.json"),
+    include_str!("../../../../tests/fixtures/journals/e6c7f58/failover.json"),
+    include_str!("../../../../tests/fixtures/journals/e6c7f58/pvc-expand.json"),
+    include_str!("../../../../tests/fixtures/journals/e6c7f58/pvc-prune.json"),
+    include_str!("../../../../tests/fixtures/journals/e6c7f58/recover.json"),
+    include_str!("../../../../tests/fixtures/journals/e6c7f58/restore-logical.json"),
+    include_str!("../../../../tests/fixtures/journals/e6c7f58/restore-physical.json"),
+    include_str!("../../../../tests/fixtures/journals/e6c7f58/switchover.json"),
 ];
 
 /// The first value of `old` that `new` does not have.

@@ -1,0 +1,289 @@
+//! The journals of release e6c7f58: every later release shows its unfinished operations, resumes
+//! them, and aborts them.
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::primary_move::stands;
+use super::*;
+use crate::support::world::Sql;
+
+const JOURNAL: &str = "kubectl-mariadb.db";
+
+/// An operation that was killed in the middle, and the journal that the release left.
+struct Interrupted {
+    /// The name of the fixture.
+    name: &'static str,
+    cluster: fn() -> Cluster,
+    /// `FOLDER` stands for a temporary folder.
+    command: &'static str,
+    /// Creates the backup that `command` restores.
+    backup_command: Option<&'static str>,
+    /// The values in the memo that belong to the real cluster, as JSON pointers. The model cluster
+    /// has its own.
+    identities: &'static [&'static str],
+    is_finished: fn(&Shared) -> bool,
+    /// `None`: it cannot be aborted any more.
+    is_aborted: Option<fn(&Shared) -> bool>,
+}
+
+const OPERATIONS: [Interrupted; 7] = [
+    Interrupted {
+        name: "recover",
+        cluster: || {
+            let mut cluster = cluster(true);
+            cluster.as_galera().behind(0, 2);
+            cluster.as_galera().behind(1, 1);
+            cluster.as_galera().kill(&[0, 1, 2]);
+            (0..3).for_each(|ordinal| cluster.crash_loop(ordinal));
+            cluster
+        },
+        command: "galera recover db -y",
+        backup_command: None,
+        identities: &["/founder/stateUuid", "/recovery/generation"],
+        is_finished: |world| standing(world) == runs(false),
+        is_aborted: None,
+    },
+    Interrupted {
+        name: "switchover",
+        cluster: || replicating(0),
+        command: "switchover db -y --to db-1",
+        backup_command: None,
+        identities: &["/switchover/handover/services/0"],
+        is_finished: |world| is_only_writer(world, 1),
+        is_aborted: Some(|world| is_only_writer(world, 0)),
+    },
+    Interrupted {
+        name: "failover",
+        cluster: || {
+            let mut cluster = replicating(1);
+            cluster.member(1).sql = Sql::Unresponsive;
+            cluster
+        },
+        command: "failover db -y --to db-0",
+        backup_command: None,
+        identities: &["/switchover/failed/pod", "/switchover/handover/services/0"],
+        is_finished: |world| is_only_writer(world, 0),
+        is_aborted: None,
+    },
+    Interrupted {
+        name: "restore-logical",
+        cluster: || replicating(0),
+        command: "restore db -y --from FOLDER/monday --save-to FOLDER/before",
+        backup_command: Some("backup create db --to FOLDER/monday"),
+        identities: &[
+            "/restoring/file",
+            "/restoring/saveTo",
+            "/restoring/dump",
+            "/restoring/saved",
+            "/restoring/databases",
+        ],
+        is_finished: |world| serves_rows(world, "all rows"),
+        is_aborted: Some(|world| serves_rows(world, "newer rows")),
+    },
+    Interrupted {
+        name: "restore-physical",
+        cluster: || replicating(0),
+        command: "restore db -y --method physical --from pvc/backups/physical",
+        backup_command: Some("backup create db --method physical --to pvc/backups/physical"),
+        identities: &["/replacing/volumes/mark", "/recovery/generation"],
+        is_finished: |world| serves_rows(world, "all rows"),
+        is_aborted: Some(|world| serves_rows(world, "newer rows")),
+    },
+    Interrupted {
+        name: "pvc-prune",
+        cluster: || {
+            let mut cluster = Cluster::galera("shop", "db", 5).controlled(false);
+            cluster.scale(3);
+            cluster.as_galera().write(0, 7);
+            cluster
+        },
+        command: "pvc prune db -y",
+        backup_command: None,
+        identities: &[
+            "/pruning/items/0/uid",
+            "/pruning/items/1/uid",
+            "/pruning/set",
+            "/pruning/survivors/galera/stateUuid",
+        ],
+        is_finished: |world| {
+            world.lock().cluster("db").volumes.deleted == ["data-db-3", "data-db-4"]
+        },
+        is_aborted: Some(|world| world.lock().cluster("db").member(4).has_claim),
+    },
+    Interrupted {
+        name: "pvc-expand",
+        cluster: || cluster(false),
+        command: "pvc expand db --size 2Gi -y",
+        backup_command: None,
+        identities: &[
+            "/expanding/items/0/uid",
+            "/expanding/items/1/uid",
+            "/expanding/items/2/uid",
+            "/expanding/fileSystems",
+        ],
+        is_finished: |world| {
+            (0..3).all(|ordinal| world.lock().cluster("db").volumes.size(ordinal) == (2, 2))
+        },
+        is_aborted: Some(|world| world.lock().cluster("db").volumes.size(2) == (1, 1)),
+    },
+];
+
+fn replicating(primary: u32) -> Cluster {
+    Cluster::replication("shop", "db", 3)
+        .controlled(true)
+        .led_by(primary)
+}
+
+fn is_only_writer(world: &Shared, ordinal: u32) -> bool {
+    let state = stands(world);
+    (state.open, state.clients) == (vec![ordinal], Some(ordinal))
+}
+
+fn serves_rows(world: &Shared, rows: &str) -> bool {
+    let mut world = world.lock();
+    let cluster = world.cluster("db");
+    cluster.databases.hold == rows && !cluster.as_replication().takes_no_writes()
+}
+
+fn has_begun(operation: &Value, step: &Value) -> bool {
+    operation["begun"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|begun| begun["id"] == step["id"])
+}
+
+impl Interrupted {
+    fn stored_operation(&self) -> Value {
+        let path = format!(
+            "{}/tests/fixtures/journals/e6c7f58/{}.json",
+            env!("CARGO_MANIFEST_DIR"),
+            self.name
+        );
+        let map: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+        serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap()
+    }
+
+    /// The model cluster at the step that the release had begun last, with the journal of the release.
+    async fn world(&self, folder: &TempDir) -> Shared {
+        let world = World::with([(self.cluster)()]);
+        let in_folder = |command: &str| command.replace("FOLDER", folder.path().to_str().unwrap());
+        if let Some(command) = self.backup_command.map(in_folder) {
+            played(
+                &world.serve().await,
+                &command.split(' ').collect::<Vec<_>>(),
+                0,
+            )
+            .await;
+            world.lock().cluster("db").databases.hold = "newer rows".to_owned();
+        }
+
+        let stored = self.stored_operation();
+        let last_step = stored["begun"].as_array().unwrap().last().unwrap().clone();
+        let inner = world.clone();
+        let dying = Server::start(move |request| {
+            let is_dead = has_begun(
+                &inner.lock().config_maps.kept(JOURNAL, "current"),
+                &last_step,
+            );
+            if is_dead {
+                Answer::error(401, "Unauthorized")
+            } else {
+                inner.answer(request)
+            }
+        });
+        run_quickly(
+            &dying.await,
+            &in_folder(self.command).split(' ').collect::<Vec<_>>(),
+        )
+        .await;
+
+        let own = world.lock().config_maps.kept(JOURNAL, "current");
+        assert!(!own.is_null(), "{} was not interrupted", self.name);
+        let data =
+            json!({"current": self.with_identities_of(stored, &own).to_string(), "format": null});
+        let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.version()}, "data": data});
+        world.lock().config_maps.merge(JOURNAL, &patch);
+        world
+    }
+
+    fn with_identities_of(&self, mut stored: Value, own: &Value) -> Value {
+        for pointer in self.identities.iter().chain(&["/revision", "/images"]) {
+            let replacement = own["memo"].pointer(pointer).unwrap();
+            match (stored["memo"].pointer_mut(pointer).unwrap(), replacement) {
+                // Steps repeat names and uids.
+                (Value::String(theirs), Value::String(ours)) => {
+                    let theirs = theirs.clone();
+                    stored =
+                        serde_json::from_str(&stored.to_string().replace(&theirs, ours)).unwrap();
+                }
+                (theirs, ours) => *theirs = ours.clone(),
+            }
+        }
+        stored
+    }
+}
+
+#[tokio::test]
+async fn its_operations_are_shown_and_resumed() {
+    for operation in OPERATIONS {
+        let folder = tempfile::tempdir().unwrap();
+        let world = operation.world(&folder).await;
+        let server = world.serve().await;
+
+        let shown = played(&server, &["operation", "show", "db"], 0)
+            .await
+            .stdout;
+        assert!(
+            shown.contains("unfinished") && shown.contains("admin@"),
+            "{}: {shown}",
+            operation.name
+        );
+
+        let run = played(&server, RESUME, 0).await;
+        assert!(
+            (operation.is_finished)(&world) && !unfinished(&world),
+            "{}: {}",
+            operation.name,
+            run.text(&server)
+        );
+    }
+}
+
+#[tokio::test]
+async fn its_operations_are_aborted() {
+    for operation in OPERATIONS {
+        let folder = tempfile::tempdir().unwrap();
+        let world = operation.world(&folder).await;
+        let server = world.serve().await;
+
+        let Some(is_aborted) = operation.is_aborted else {
+            assert!(
+                played(&server, ABORT, 5).await.stdout.contains("MDB718"),
+                "{}",
+                operation.name
+            );
+            continue;
+        };
+        let run = played(&server, ABORT, 0).await;
+        assert!(
+            is_aborted(&world) && !unfinished(&world),
+            "{}: {}",
+            operation.name,
+            run.text(&server)
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_journal_states_its_format_and_a_newer_one_is_left_alone() {
+    let world = stopped(false, false).await;
+    assert_eq!(world.lock().config_maps.kept(JOURNAL, "format"), 2);
+
+    let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.version()}, "data": {"format": "3"}});
+    world.lock().config_maps.merge(JOURNAL, &patch);
+    let run = played(&world.serve().await, START, 1).await;
+    assert!(run.stderr.contains("format 3"), "{}", run.stderr);
+    assert_eq!(standing(&world), down());
+}
