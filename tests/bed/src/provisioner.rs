@@ -2,14 +2,15 @@
 //!
 //! A claim gets a folder on the node that its pod was scheduled to; with the parameter `kind: ext4` or `kind: xfs` the folder is a
 //! file system of the requested size, so that it can really be full. One of xfs can grow, where its class allows it.
+//! All but those of xfs contain `lost+found`.
 //! `kubectl` watches and writes; an event that fails comes again with the next list, every minute.
 
 mod snapshots;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -316,7 +317,7 @@ fn make(bed: &Bed, node: &str, volume: &str, kind: &str, size: &str) -> Result<(
     fs::create_dir_all(&folder)?;
     fs::set_permissions(&folder, fs::Permissions::from_mode(0o777))?;
     match kind {
-        "dir" => Ok(()),
+        "dir" => make_lost_and_found(&folder),
         "ext4" | "xfs" => {
             let image = folder.with_extension("img");
             if !image.exists() {
@@ -339,13 +340,22 @@ fn make(bed: &Bed, node: &str, volume: &str, kind: &str, size: &str) -> Result<(
             }
             let place = format!("/var/lib/{VOLUMES}/{volume}");
             let script = format!(
-                "mountpoint -q {place} || mount -o loop {place}.img {place}; chmod 777 {place}; rmdir {place}/lost+found 2>/dev/null; mountpoint -q {place}"
+                "mountpoint -q {place} || mount -o loop {place}.img {place}; chmod 777 {place}; mountpoint -q {place}"
             );
             output(&mut bed.node_named(node)?.run(&["sh", "-c", &script])?)?;
             Ok(())
         }
         other => bail!("There is no kind {other:?} of volume; use dir, ext4 or xfs."),
     }
+}
+
+/// Makes the folder that every ext4 volume has, and that only root may read.
+fn make_lost_and_found(volume: &Path) -> Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    Ok(builder
+        .recursive(true)
+        .mode(0o700)
+        .create(volume.join("lost+found"))?)
 }
 
 fn remove(bed: &Bed, node: &str, volume: &str) -> Result<()> {

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::apt::Sources;
 use super::archive::{self, Image};
+use super::bitnami::{self, Flavor};
 use super::debian::{KEPT, LEFT_OUT, NOT_PACKED, Tree};
 use super::layer::{Layer, LayerWriter, changes, whole};
 use crate::cache::{Cache, digest};
@@ -52,8 +53,8 @@ impl Release {
         let layers = self.layers_digest();
         let top = TOP
             .iter()
-            .chain(&BITNAMI_TOP)
-            .flat_map(|(name, _, content)| [*name, *content]);
+            .flat_map(|(name, _, content)| [*name, *content])
+            .chain(bitnami::SOURCES);
         digest([PACKING, &layers].into_iter().chain(top))
     }
 
@@ -70,7 +71,7 @@ const VERSIONS: usize = 2;
 /// Changed when the code makes other layers from the same inputs.
 const RECIPE: &str = "1";
 /// Changed when the code makes other archives from the same layers.
-const PACKING: &str = "2";
+const PACKING: &str = "3";
 
 const USUAL_LAYERS: Duration = Duration::from_secs(95);
 
@@ -139,28 +140,6 @@ const TOP: [(&str, u32, &str); 5] = [
     ),
 ];
 
-/// The user of Bitnami's image, which has no name there.
-const BITNAMI: u32 = 1001;
-
-/// Files of the layer that makes an image one like Bitnami's: name, mode, content.
-const BITNAMI_TOP: [(&str, u32, &str); 3] = [
-    (
-        "etc/mysql/mariadb.cnf",
-        0o644,
-        include_str!("../../images/mariadb-galera/my.cnf"),
-    ),
-    (
-        "opt/bitnami/scripts/mariadb-galera/entrypoint.sh",
-        0o755,
-        include_str!("../../images/mariadb-galera/entrypoint.sh"),
-    ),
-    (
-        "opt/bitnami/scripts/mariadb-galera/run.sh",
-        0o755,
-        include_str!("../../images/mariadb-galera/run.sh"),
-    ),
-];
-
 /// What the layers of a release are, in their folder.
 #[derive(Debug, Serialize, Deserialize)]
 struct Layers {
@@ -220,7 +199,7 @@ impl Pair {
 }
 
 /// The archive with the images of a release: `bed.local/mariadb:<version>` each and those of its [`Pair`]; the newest also,
-/// laid out like Bitnami's image, as `bed.local/mariadb-galera:<series>`.
+/// laid out like each of Bitnami's images.
 ///
 /// # Errors
 /// If a program is missing, the archive of Debian is out of reach, or a package does not install.
@@ -335,7 +314,7 @@ fn named(layer: Layer) -> Result<Layer> {
 /// Writes the archive `name` in `place`.
 fn pack(series: &str, layers: Layers, place: &Path, name: &str) -> Result<()> {
     let top = top(&place.join("top.tar"))?;
-    let unpacked = top.path.clone();
+    let mut unpacked = vec![top.path.clone()];
     let image = |version: &str, layer: &Layer, names: Vec<String>| Image {
         names,
         layers: vec![layers.base.clone(), layer.clone(), top.clone()],
@@ -376,65 +355,16 @@ fn pack(series: &str, layers: Layers, place: &Path, name: &str) -> Result<()> {
             ..again
         });
     }
-    let above = bitnami_top(&place.join("bitnami.tar"))?;
-    let unpacked = [unpacked, above.path.clone()];
-    let newest = images.first().context("a release has a version")?;
-    images.push(Image {
-        names: vec![format!("bed.local/mariadb-galera:{series}")],
-        layers: newest.layers.iter().cloned().chain([above]).collect(),
-        entrypoint: vec!["/opt/bitnami/scripts/mariadb-galera/entrypoint.sh".into()],
-        command: vec!["/opt/bitnami/scripts/mariadb-galera/run.sh".into()],
-        environment: vec!["PATH=/opt/bitnami/common/bin:/opt/bitnami/mariadb/bin:/opt/bitnami/mariadb/sbin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin".into()],
-        user: Some(BITNAMI),
-    });
+    for flavor in [Flavor::Galera, Flavor::Standalone] {
+        let newest = images.first().context("a release has a version")?;
+        let imitation = bitnami::build_image(flavor, series, newest, place)?;
+        unpacked.extend(imitation.layers.last().map(|layer| layer.path.clone()));
+        images.push(imitation);
+    }
     archive::write(&images, &place.join(name))?;
     unpacked
         .iter()
         .try_for_each(|layer| Ok(fs::remove_file(layer)?))
-}
-
-/// The layer above an image like the official one that moves what users see below /opt/bitnami and /bitnami.
-fn bitnami_top(path: &Path) -> Result<Layer> {
-    let mut writer = LayerWriter::create(path)?;
-    for folder in [
-        "etc/mysql",
-        "opt",
-        "opt/bitnami",
-        "opt/bitnami/mariadb",
-        "opt/bitnami/mariadb/bin",
-        "opt/bitnami/scripts",
-    ] {
-        writer.folder(folder, 0o755, 0)?;
-    }
-    writer.folder("opt/bitnami/scripts/mariadb-galera", 0o755, 0)?;
-    for folder in [
-        ".bootstrap",
-        "conf",
-        "conf/bitnami",
-        "logs",
-        "secrets",
-        "tmp",
-    ] {
-        writer.folder(&format!("opt/bitnami/mariadb/{folder}"), 0o755, BITNAMI)?;
-    }
-    for folder in ["bitnami", "bitnami/mariadb", "docker-entrypoint-initdb.d"] {
-        writer.folder(folder, 0o755, BITNAMI)?;
-    }
-    for (name, mode, content) in BITNAMI_TOP {
-        writer.file(name, mode, content.as_bytes())?;
-    }
-    for (name, program) in [
-        ("mariadb", "mariadb"),
-        ("mariadb-admin", "mariadb-admin"),
-        ("mysql", "mariadb"),
-        ("mysqladmin", "mariadb-admin"),
-    ] {
-        writer.symlink(
-            &format!("opt/bitnami/mariadb/bin/{name}"),
-            &format!("/usr/bin/{program}"),
-        )?;
-    }
-    writer.finish()
 }
 
 /// The layer that makes MariaDB's packages an image: entry point, configuration, folders to mount on.

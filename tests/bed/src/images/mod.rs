@@ -4,6 +4,7 @@
 
 mod apt;
 mod archive;
+pub mod bitnami;
 mod debian;
 mod layer;
 mod mariadb;

@@ -1,33 +1,45 @@
-//! A StatefulSet like the one that Bitnami's mariadb-galera chart renders: its names, paths and policies.
+//! Imitations of what Bitnami's charts `mariadb-galera` and `mariadb` render: their names, paths and
+//! policies.
 
 use serde_json::{Value, json};
 
+use super::habit::push;
 use super::{
-    DATABASE, Layout, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, every, resources, spread,
+    DATABASE, Kind, Layout, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, every, resources,
+    restricted_container, spread,
 };
+use crate::images::bitnami::Flavor;
 
 const VOLUME: &str = "/bitnami/mariadb";
-
-pub(super) const LAYOUT: Layout = Layout {
-    container: "mariadb-galera",
-    claim: "data",
-    datadir: "/bitnami/mariadb/data",
-    port: 3306,
-    first: 0,
-};
 
 const HOME: &str = "/opt/bitnami/mariadb";
 
 /// As the chart writes it, whatever the values say: here neither bootstrap value is set.
 const COMMAND: &str = "exec /opt/bitnami/scripts/mariadb-galera/entrypoint.sh /opt/bitnami/scripts/mariadb-galera/run.sh";
 
+fn flavor_of(shape: &Shape) -> Flavor {
+    if shape.kind == Kind::Galera {
+        Flavor::Galera
+    } else {
+        Flavor::Standalone
+    }
+}
+
+pub(super) fn layout(shape: &Shape) -> Layout {
+    Layout {
+        container: flavor_of(shape).chart(),
+        datadir: "/bitnami/mariadb/data",
+        ..Layout::default()
+    }
+}
+
 pub(super) fn objects(shape: &Shape) -> Vec<Value> {
-    let selector =
-        json!({"app.kubernetes.io/instance": NAME, "app.kubernetes.io/name": "mariadb-galera"});
+    let chart = flavor_of(shape).chart();
+    let selector = json!({"app.kubernetes.io/instance": NAME, "app.kubernetes.io/name": chart});
     let mut labels = selector.clone();
     labels["app.kubernetes.io/managed-by"] = json!("Helm");
     labels["app.kubernetes.io/version"] = json!(shape.version.to_string());
-    labels["helm.sh/chart"] = json!("mariadb-galera-16.0.2");
+    labels["helm.sh/chart"] = json!(format!("{chart}-16.0.2"));
     let named = |kind: &str, version: &str, name: &str| json!({"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": labels}});
     let with = |mut object: Value, key: &str, value: Value| {
         object[key] = value;
@@ -45,7 +57,7 @@ pub(super) fn objects(shape: &Shape) -> Vec<Value> {
         with(
             named("ConfigMap", "v1", &configuration),
             "data",
-            json!({"my.cnf": my_cnf()}),
+            json!({"my.cnf": my_cnf(shape)}),
         ),
         with(
             named("Service", "v1", &headless),
@@ -85,7 +97,7 @@ pub(super) fn objects(shape: &Shape) -> Vec<Value> {
                         "containers": [container(shape)],
                         "volumes": [
                             {"name": "previous-boot", "emptyDir": {}},
-                            {"name": "mariadb-galera-config", "configMap": {"name": configuration}},
+                            {"name": "config", "configMap": {"name": configuration}},
                             {"name": "mariadb-credentials", "secret": {"secretName": PASSWORDS, "items": [
                                 {"key": "root", "path": "mariadb-root-password"},
                                 {"key": "writer", "path": "mariadb-password"},
@@ -109,53 +121,89 @@ fn container(shape: &Shape) -> Value {
     // Succeeds also without a primary component, like the chart's.
     let alive = json!({"exec": {"command": ["bash", "-ec", "\
         MYSQL_PWD=\"${MARIADB_ROOT_PASSWORD:-$(<\"$MARIADB_ROOT_PASSWORD_FILE\")}\" exec timeout 4 mysqladmin status -u\"$MARIADB_ROOT_USER\""]}});
-    json!({
-        "name": LAYOUT.container,
-        "image": format!("bed.local/mariadb-galera:{}", shape.version),
+    let layout = layout(shape);
+    let mut container = json!({
+        "name": layout.container,
+        "image": flavor_of(shape).image(&shape.version.to_string()),
         "imagePullPolicy": "IfNotPresent",
-        "securityContext": {
-            "runAsUser": 1001, "runAsGroup": 1001, "runAsNonRoot": true, "allowPrivilegeEscalation": false,
-            "capabilities": {"drop": ["ALL"]},
-        },
-        "command": ["bash", "-ec", COMMAND],
+        "securityContext": restricted_container(1001),
         "env": [
             field("MY_POD_NAME", "metadata.name"),
             field("MY_POD_IP", "status.podIP"),
             variable("BITNAMI_DEBUG", "false".to_owned()),
-            variable("MARIADB_GALERA_CLUSTER_NAME", "galera".to_owned()),
-            variable("MARIADB_GALERA_CLUSTER_ADDRESS", format!("gcomm://{NAME}-headless")),
             variable("MARIADB_ROOT_USER", "root".to_owned()),
             file("MARIADB_ROOT_PASSWORD_FILE", "mariadb-root-password"),
             variable("MARIADB_USER", WRITER.to_owned()),
             file("MARIADB_PASSWORD_FILE", "mariadb-password"),
             variable("MARIADB_DATABASE", DATABASE.to_owned()),
-            variable("MARIADB_GALERA_MARIABACKUP_USER", "mariabackup".to_owned()),
-            file("MARIADB_GALERA_MARIABACKUP_PASSWORD_FILE", "mariadb-galera-mariabackup-password"),
         ],
-        "ports": [port("mysql", LAYOUT.port), port("galera", 4567), port("ist", 4568), port("sst", 4444)],
+        "ports": [port("mysql", layout.port)],
         "startupProbe": every(&alive, 2, 120),
         "readinessProbe": every(&alive, 5, 2),
         "livenessProbe": every(&alive, 20, 3),
         "resources": resources(),
         "volumeMounts": [
-            {"name": "previous-boot", "mountPath": format!("{HOME}/.bootstrap")},
-            {"name": LAYOUT.claim, "mountPath": VOLUME},
-            {"name": "mariadb-galera-config", "mountPath": format!("{HOME}/conf/my.cnf"), "subPath": "my.cnf"},
+            {"name": layout.claim, "mountPath": VOLUME},
+            {"name": "empty-dir", "mountPath": format!("{HOME}/conf"), "subPath": "app-conf-dir"},
             {"name": "mariadb-credentials", "mountPath": format!("{HOME}/secrets")},
             {"name": "empty-dir", "mountPath": "/tmp", "subPath": "tmp-dir"},
             {"name": "empty-dir", "mountPath": format!("{HOME}/tmp"), "subPath": "app-tmp-dir"},
             {"name": "empty-dir", "mountPath": format!("{HOME}/logs"), "subPath": "app-logs-dir"},
         ],
-    })
+    });
+
+    let configuration =
+        |path: &str| json!({"name": "config", "mountPath": path, "subPath": "my.cnf"});
+    if flavor_of(shape) == Flavor::Standalone {
+        push(
+            &mut container["volumeMounts"],
+            configuration(&format!("{HOME}/conf/my.cnf")),
+        );
+        return container;
+    }
+
+    container["command"] = json!(["bash", "-ec", COMMAND]);
+    // The start script copies the file from there.
+    push(
+        &mut container["volumeMounts"],
+        configuration("/bitnami/conf/my.cnf"),
+    );
+    push(
+        &mut container["volumeMounts"],
+        json!({"name": "previous-boot", "mountPath": format!("{HOME}/.bootstrap")}),
+    );
+    for (name, number) in [("galera", 4567), ("ist", 4568), ("sst", 4444)] {
+        push(&mut container["ports"], port(name, number));
+    }
+    for setting in [
+        variable("MARIADB_GALERA_CLUSTER_NAME", "galera".to_owned()),
+        variable(
+            "MARIADB_GALERA_CLUSTER_ADDRESS",
+            format!("gcomm://{NAME}-headless"),
+        ),
+        variable("MARIADB_GALERA_MARIABACKUP_USER", "mariabackup".to_owned()),
+        file(
+            "MARIADB_GALERA_MARIABACKUP_PASSWORD_FILE",
+            "mariadb-galera-mariabackup-password",
+        ),
+    ] {
+        push(&mut container["env"], setting);
+    }
+    container
 }
 
-fn my_cnf() -> String {
-    format!(
+fn my_cnf(shape: &Shape) -> String {
+    let server = format!(
         "[client]\nport=3306\nsocket={HOME}/tmp/mysql.sock\n\n\
          [mysqld]\nport=3306\nsocket={HOME}/tmp/mysql.sock\npid-file={HOME}/tmp/mysqld.pid\ndatadir={VOLUME}/data\ntmpdir={HOME}/tmp\n\
-         bind-address=0.0.0.0\nskip-name-resolve\nbinlog_format=ROW\ndefault_storage_engine=InnoDB\n\
-         innodb_autoinc_lock_mode=2\ninnodb_flush_log_at_trx_commit=2\n{SMALL_SERVER}\n\
-         [galera]\nwsrep_on=ON\nwsrep_provider=/usr/lib/galera/libgalera_smm.so\nwsrep_sst_method=mariabackup\n\
-         wsrep_provider_options=\"gcache.size=32M\"\n"
-    )
+         bind-address=0.0.0.0\nskip-name-resolve\ndefault_storage_engine=InnoDB\n{SMALL_SERVER}"
+    );
+    match flavor_of(shape) {
+        Flavor::Standalone => server,
+        Flavor::Galera => format!(
+            "{server}binlog_format=ROW\ninnodb_autoinc_lock_mode=2\ninnodb_flush_log_at_trx_commit=2\n\n\
+             [galera]\nwsrep_on=ON\nwsrep_provider={HOME}/lib/libgalera_smm.so\nwsrep_sst_method=mariabackup\n\
+             wsrep_cluster_address=gcomm://\nwsrep_provider_options=\"gcache.size=32M\"\n"
+        ),
+    }
 }

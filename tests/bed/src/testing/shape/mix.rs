@@ -207,7 +207,16 @@ impl Mix {
         for object in &mut objects {
             match object["kind"].as_str() {
                 Some("ConfigMap") => self.change_files(&mut object["data"]),
-                Some("StatefulSet") => self.dress(&mut object["spec"]),
+                Some("StatefulSet") => {
+                    self.dress(&mut object["spec"]);
+                    if self.starts_as_root() {
+                        object["spec"]["template"]["spec"]["containers"]
+                            .as_array_mut()
+                            .into_iter()
+                            .flatten()
+                            .for_each(|container| container["securityContext"] = json!({}));
+                    }
+                }
                 _ => {}
             }
         }
@@ -218,6 +227,12 @@ impl Mix {
             objects.insert(0, claim);
         }
         objects
+    }
+
+    /// Whether the container has no `securityContext`, as in most tutorials. Only root may write to
+    /// a folder of a node.
+    fn starts_as_root(self) -> bool {
+        self.data == Data::OnNode || self.config == Config::Written
     }
 
     fn change_files(self, files: &mut Value) {
@@ -379,11 +394,17 @@ impl Mix {
                 tools["image"] = server["image"].clone();
                 tools["volumeMounts"] = json!([socket]);
                 pod["containers"] = json!([tools, server]);
-                push(&mut pod["containers"][1]["volumeMounts"], socket);
-                push(
-                    &mut pod["volumes"],
-                    json!({"name": "socket", "emptyDir": {}}),
-                );
+                let mounts = &mut pod["containers"][1]["volumeMounts"];
+                if !mounts
+                    .as_array()
+                    .is_some_and(|mounts| mounts.contains(&socket))
+                {
+                    push(mounts, socket);
+                    push(
+                        &mut pod["volumes"],
+                        json!({"name": "socket", "emptyDir": {}}),
+                    );
+                }
             }
         }
     }

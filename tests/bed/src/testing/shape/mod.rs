@@ -69,7 +69,7 @@ pub enum Source {
     Mix(Mix),
     /// mariadb-operator, from an object of its own.
     Operator,
-    /// A chart like Bitnami's mariadb-galera.
+    /// An imitation of one of Bitnami's charts.
     Bitnami,
 }
 
@@ -154,10 +154,16 @@ impl Shape {
         Self::of(Source::Operator, kind, version)
     }
 
-    /// The chart knows Galera only.
+    /// Like the chart `mariadb-galera`.
     #[must_use]
     pub fn bitnami(version: Version) -> Self {
         Self::of(Source::Bitnami, Kind::Galera, version)
+    }
+
+    /// Like the chart `mariadb`, with a single server.
+    #[must_use]
+    pub fn bitnami_single(version: Version) -> Self {
+        Self::of(Source::Bitnami, Kind::Single, version)
     }
 
     /// `operator_galera`; a plain one is called by its kind.
@@ -169,7 +175,8 @@ impl Shape {
             Source::Habit(habit) => format!("habit_{}", habit.name()),
             Source::Mix(_) => format!("mix_{kind}"),
             Source::Operator => format!("operator_{kind}"),
-            Source::Bitnami => "bitnami".to_owned(),
+            Source::Bitnami if self.kind == Kind::Galera => "bitnami".to_owned(),
+            Source::Bitnami => format!("bitnami_{kind}"),
         }
     }
 
@@ -180,7 +187,7 @@ impl Shape {
             Source::Habit(habit) => habit.layout(),
             Source::Mix(mix) => mix.layout(),
             Source::Operator => operator::LAYOUT,
-            Source::Bitnami => bitnami::LAYOUT,
+            Source::Bitnami => bitnami::layout(self),
         }
     }
 
@@ -240,6 +247,18 @@ const SMALL_SERVER: &str =
 
 fn resources() -> Value {
     json!({"requests": {"cpu": "50m", "memory": "256Mi"}, "limits": {"memory": "768Mi"}})
+}
+
+/// The user and the group `mysql` of the official image.
+const MYSQL_ID: u32 = 999;
+
+/// The `securityContext` of a container under the "restricted" Pod Security Standard, with a
+/// read-only root file system.
+fn restricted_container(user: u32) -> Value {
+    json!({
+        "runAsUser": user, "runAsGroup": user, "runAsNonRoot": true, "readOnlyRootFilesystem": true,
+        "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
+    })
 }
 
 /// One member per node.
@@ -304,7 +323,7 @@ mod tests {
         plain
             .chain(operator)
             .chain(habits)
-            .chain([Shape::bitnami(version)])
+            .chain([Shape::bitnami(version), Shape::bitnami_single(version)])
             .collect()
     }
 

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    DATABASE, DATADIR, Kind, Layout, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, resources,
+    DATABASE, DATADIR, Kind, Layout, MYSQL_ID, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER,
+    resources, restricted_container,
 };
 
 pub(super) const LAYOUT: Layout = Layout {
@@ -29,6 +30,9 @@ pub(super) fn objects(shape: &Shape) -> Vec<Value> {
             "storage": {"size": shape.size, "storageClassName": shape.storage_class},
             "affinity": {"antiAffinityEnabled": true},
             "resources": resources(),
+            "securityContext": restricted_container(MYSQL_ID),
+            "volumes": [{"name": "socket", "emptyDir": {}}, {"name": "scratch", "emptyDir": {}}],
+            "volumeMounts": [{"name": "socket", "mountPath": "/run/mysqld"}, {"name": "scratch", "mountPath": "/tmp"}],
             "myCnf": format!("[mariadb]\n{SMALL_SERVER}"),
             // The operator keeps its own delay of 20 s unless it is given a longer one than 0.
             "startupProbe": {"initialDelaySeconds": 1, "periodSeconds": 1, "timeoutSeconds": 5, "failureThreshold": 240},

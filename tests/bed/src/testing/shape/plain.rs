@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{
-    CLIENT_SERVICE, DATABASE, Kind, NAME, PASSWORDS, SMALL_SERVER, Shape, WRITER, every, resources,
-    spread,
+    CLIENT_SERVICE, DATABASE, Kind, MYSQL_ID, NAME, PASSWORDS, SMALL_SERVER, Shape, Version,
+    WRITER, every, resources, restricted_container, spread,
 };
 
 /// What a Galera pod does before its server starts.
@@ -85,10 +85,14 @@ impl Plain {
                     "metadata": {"labels": labels},
                     "spec": {
                         "terminationGracePeriodSeconds": 30,
-                        "securityContext": {"fsGroup": 999},
+                        "securityContext": pod_security(shape),
                         "topologySpreadConstraints": spread(&labels),
                         "containers": [self.container(shape)],
-                        "volumes": [{"name": "config", "configMap": {"name": NAME}}],
+                        "volumes": [
+                            {"name": "config", "configMap": {"name": NAME}},
+                            {"name": "socket", "emptyDir": {}},
+                            {"name": "scratch", "emptyDir": {}},
+                        ],
                     },
                 },
                 "volumeClaimTemplates": [shape.claim_template()],
@@ -111,6 +115,7 @@ impl Plain {
             "name": layout.container,
             "image": format!("bed.local/mariadb:{}", shape.version),
             "imagePullPolicy": "IfNotPresent",
+            "securityContext": restricted_container(MYSQL_ID),
             "command": ["bash", "/config/start.sh"],
             "env": [
                 from_secret("MARIADB_ROOT_PASSWORD", "root"),
@@ -128,6 +133,9 @@ impl Plain {
                 {"name": layout.claim, "mountPath": layout.datadir},
                 {"name": "config", "mountPath": "/config"},
                 {"name": "config", "mountPath": "/etc/mysql/conf.d/db.cnf", "subPath": "db.cnf"},
+                {"name": "socket", "mountPath": "/run/mysqld"},
+                {"name": "scratch", "mountPath": "/tmp", "subPath": "tmp"},
+                {"name": "scratch", "mountPath": "/docker-entrypoint-initdb.d", "subPath": "initdb"},
             ],
         })
     }
@@ -159,6 +167,15 @@ impl Plain {
                  exec docker-entrypoint.sh mariadbd --server-id=$((100 + ordinal)) --report-host=\"$name.{NAME}\"\n"
             ),
         }
+    }
+}
+
+/// With `fsGroup`, the server may write to `lost+found` but not change its mode. Without, it cannot
+/// even read it. Each series meets one of the two.
+fn pod_security(shape: &Shape) -> Value {
+    match shape.version {
+        Version::V10_11 => json!({}),
+        Version::V11_8 => json!({"fsGroup": MYSQL_ID}),
     }
 }
 

@@ -4,6 +4,7 @@
 set -eu
 
 HOME_FOLDER=/opt/bitnami/mariadb
+CONFIGURATION=$HOME_FOLDER/conf/my.cnf
 DATADIR=/bitnami/mariadb/data
 # In a volume of the pod: it outlives the container and not the pod.
 BOOTED=$HOME_FOLDER/.bootstrap/booted
@@ -36,10 +37,10 @@ fi
 touch $BOOTED
 mkdir -p $DATADIR
 
-arguments=(--wsrep-cluster-name="$MARIADB_GALERA_CLUSTER_NAME" --wsrep-node-name="$MY_POD_NAME" --wsrep-node-address="$MY_POD_IP")
+arguments=() address=gcomm://
 if [ $founds = yes ]; then
 	say "founds a cluster"
-	arguments+=(--wsrep-new-cluster --wsrep-cluster-address=gcomm://)
+	arguments+=(--wsrep-new-cluster)
 else
 	if [ ! -f $DATADIR/grastate.dat ]; then
 		# The state transfer brings a joiner's data directory: nothing to initialise.
@@ -49,14 +50,18 @@ else
 	fi
 	# An address without members would found a cluster.
 	found=$(peers | paste -sd, -)
-	arguments+=(--wsrep-cluster-address="gcomm://${found:-$service}")
+	address=gcomm://${found:-$service}
 fi
 
 # No password in an argument list.
 umask 077
 password=$(<"$MARIADB_GALERA_MARIABACKUP_PASSWORD_FILE")
-printf '[galera]\nwsrep_sst_auth="%s:%s"\n' "$MARIADB_GALERA_MARIABACKUP_USER" "$password" >$HOME_FOLDER/conf/bitnami/sst.cnf
+# Written anew at every start, from the mounted file. Until then, that of the bootstrap node has an address without members.
+sed -e "s|^wsrep_cluster_address=.*|wsrep_cluster_address=$address|" /bitnami/conf/my.cnf >$CONFIGURATION
+printf '[galera]\nwsrep_cluster_name=%s\nwsrep_node_name=%s\nwsrep_node_address=%s\nwsrep_sst_auth="%s:%s"\n' \
+	"$MARIADB_GALERA_CLUSTER_NAME" "$MY_POD_NAME" "$MY_POD_IP" "$MARIADB_GALERA_MARIABACKUP_USER" "$password" >>$CONFIGURATION
+mkdir -p $HOME_FOLDER/tmp/initdb
 printf "CREATE USER %s@localhost IDENTIFIED BY '%s';\nGRANT RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR ON *.* TO %s@localhost;\n" \
 	"$MARIADB_GALERA_MARIABACKUP_USER" "$password" "$MARIADB_GALERA_MARIABACKUP_USER" >/docker-entrypoint-initdb.d/mariabackup.sql
 export MARIADB_INITDB_SKIP_TZINFO=yes
-exec /usr/local/bin/docker-entrypoint.sh mariadbd "${arguments[@]}"
+exec /usr/local/bin/docker-entrypoint.sh mariadbd --defaults-file=$CONFIGURATION "${arguments[@]}"
