@@ -104,7 +104,7 @@ pub fn build(args: &[&str]) -> Result<Built> {
     Ok(Built(built))
 }
 
-fn workspace() -> PathBuf {
+pub fn workspace() -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     package.ancestors().nth(2).unwrap_or(package).to_owned()
 }

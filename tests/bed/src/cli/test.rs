@@ -7,13 +7,14 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use bed::progress::spoken;
+use bed::host;
+use bed::progress::{Progress, spoken};
 use bed::testing::plugin::BINARY;
 use bed::testing::reliability;
 use bed::{Bed, Options};
 use jiff::SignedDuration;
 
-use super::cargo::{Built, build, cargo};
+use super::cargo::{Built, build, cargo, workspace};
 
 /// What is asked for.
 #[derive(clap::Args)]
@@ -77,6 +78,7 @@ pub fn run(bed: &Bed, args: &Args) -> Result<ExitCode> {
     let mut outcomes = Vec::new();
     if args.filter.is_empty() {
         outcomes.push(tier("formatting", || check(&["fmt", "--all", "--check"])));
+        outcomes.push(tier("shell scripts", check_shell_scripts));
         outcomes.push(tier("lints", || {
             check(&[
                 "clippy",
@@ -148,6 +150,14 @@ fn summary(bed: &Bed, outcomes: &[Outcome], took: Duration) -> ExitCode {
 }
 
 impl Count {
+    fn of_check(has_passed: bool) -> Self {
+        Self {
+            passed: u32::from(has_passed),
+            failed: u32::from(!has_passed),
+            ignored: 0,
+        }
+    }
+
     const fn and(self, other: Self) -> Self {
         Self {
             passed: self.passed + other.passed,
@@ -190,12 +200,28 @@ fn tier(tier: &'static str, work: impl FnOnce() -> Result<Count>) -> Outcome {
 /// One check that passes or fails as a whole.
 fn check(args: &[&str]) -> Result<Count> {
     let status = cargo(args).status().context("cargo cannot be started")?;
-    let (passed, failed) = if status.success() { (1, 0) } else { (0, 1) };
-    Ok(Count {
-        passed,
-        failed,
-        ..Count::default()
-    })
+    Ok(Count::of_check(status.success()))
+}
+
+/// Runs shellcheck on every script but those that are older than this check.
+fn check_shell_scripts() -> Result<Count> {
+    host::install(&[("shellcheck", "shellcheck")], &Progress::new())?;
+    let unchecked: Vec<&str> = include_str!("../../unchecked-scripts.txt")
+        .lines()
+        .collect();
+    let found = Command::new("find")
+        .args(["src", "tests", "benches", "release", "-name", "*.sh"])
+        .current_dir(workspace())
+        .output()
+        .context("find cannot be started")?;
+    let found = String::from_utf8(found.stdout)?;
+
+    let status = Command::new("shellcheck")
+        .args(found.lines().filter(|script| !unchecked.contains(script)))
+        .current_dir(workspace())
+        .status()
+        .context("shellcheck cannot be started")?;
+    Ok(Count::of_check(status.success()))
 }
 
 /// The test programs `names`, run on `bed`, which is left as it was found: up or down. It stays down if no test matches.
