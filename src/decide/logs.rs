@@ -43,6 +43,11 @@ fn hole(seen: &Snapshot, Window { ordinal, since }: &Window) -> Option<String> {
         seen.members.get(ordinal)?.server.known().ok()?,
         seen.pod_name(*ordinal),
     );
+    if server.binlog.in_innodb {
+        return Some(format!(
+            "the binary log of {pod} is in InnoDB (binlog_storage_engine), which --to-time cannot read: leave it out to restore the backup as it is"
+        ));
+    }
     let (position, end): (GtidList, _) = (since.parse().ok()?, &server.gtid.current_pos);
     if server.galera.is_none() && !LogStart::after(position.0.values().copied()).reaches(end) {
         return Some(format!(
@@ -152,6 +157,19 @@ mod tests {
                 .contains("in between are missing")
         );
         assert!(why("0-100-1", "0-100-6").unwrap().contains("created again"));
+    }
+
+    #[test]
+    fn a_binary_log_in_innodb_is_not_replayed() {
+        let mut seen = healthy_replication();
+        let binlog = &mut server_of(&mut seen, 0).binlog;
+        (binlog.enabled, binlog.in_innodb) = (true, true);
+        assert!(
+            window(&seen, &backup(), noon())
+                .unwrap_err()
+                .message
+                .contains("in InnoDB")
+        );
     }
 
     #[test]

@@ -85,6 +85,8 @@ fn read_spec(spec: &Value) -> model::OperatorSpec {
         ),
         recovers_replicas: switch(block, "/replica/recovery/enabled").unwrap_or(false),
         maintenance: spec.pointer("/maintenance").and_then(read_maintenance),
+        primary_cluster: text(spec, "/multiCluster/primary").filter(|_| is_on("multiCluster")),
+        binary_log_archive: text(spec, "/pointInTimeRecoveryRef/name"),
     }
 }
 
@@ -110,6 +112,8 @@ fn read_status(status: &Value) -> model::MariaDbStatus {
         recovery: status.pointer("/galeraRecovery").map(read_recovery),
         scale_out_from: number(status, "/scaleOutInitialIndex").map(Ordinal),
         server_certificate_ends: time(status, "/tls/serverCert/notAfter"),
+        last_archived: text(status, "/pointInTimeRecovery/lastArchivedGtid")
+            .and_then(|gtid| gtid.parse().ok()),
     }
 }
 

@@ -18,6 +18,7 @@ use crate::decide::operation::intent::Intent;
 use crate::decide::operation::replace::ReplaceRequest;
 use crate::decide::operation::replace::files::RestorePoint;
 use crate::decide::operation::restore::{Replacement, obstacle};
+use crate::decide::rules::restore::STANDBY;
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::backup::{Backup, Method};
 use crate::model::place::{OnClaim, Place};
@@ -210,10 +211,12 @@ fn dumped(
         };
         let seen = observe::cluster(&site.api, &site.target, depth).await?;
         if let Err(refusal) = obstacle(&seen) {
-            let why = format!("{}: {}", refusal.summary, refusal.because.join("; "));
-            return Err(Failure::new(Kind::Refused, why).hint(
-                "nothing was changed; `--method physical` also works while servers are down",
-            ));
+            let hint = if refusal.rule == &STANDBY {
+                "nothing was changed; `explain MDB806` shows how to end the replication"
+            } else {
+                "nothing was changed; `--method physical` also works while servers are down"
+            };
+            return Err(Failure::new(Kind::Refused, refusal.reason()).hint(hint));
         }
         let timeout = args.whole.write.timeout;
         let beside = Beside {

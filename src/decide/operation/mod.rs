@@ -59,6 +59,7 @@ pub mod restart;
 pub mod restore;
 pub mod resumption;
 pub mod scale;
+mod standby;
 mod start;
 mod stop;
 pub mod stopped;

@@ -26,6 +26,7 @@ use super::learned::{Learned, Saved};
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
 use super::procedure::{Completion, Inquiry, Procedure};
+use super::standby::standby_refusal;
 use super::stopped::Stopped;
 use super::undo::reverted;
 
@@ -136,6 +137,10 @@ pub(super) fn begin(asked: &Replacement, seen: &Snapshot) -> Beginning<Restoring
 /// # Errors
 /// Why not.
 pub fn obstacle(seen: &Snapshot) -> Result<Ordinal, Refusal> {
+    if let Some(refusal) = standby_refusal(seen) {
+        return Err(refusal);
+    }
+
     let name = &seen.target.name;
     let no_target = |why: String| {
         let summary = format!("the backup cannot be loaded into {name} now");

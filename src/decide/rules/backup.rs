@@ -27,4 +27,13 @@ Check its newest job, and whether the operator is in one of these states.";
     WAITS = "MDB605", Warning, "A backup waits because the cluster is not Ready for the operator",
     "The backup was requested and has not started: its condition says that the MariaDB is not ready. It starts by itself some seconds \
 after Ready is True. Ready is also False for as long as a rollout is paused half way.";
+
+    ARCHIVE_AHEAD = "MDB606", Warning, "The operator's binary log archive belongs to an earlier history",
+    "The archive ends with a transaction that the primary has not reached: the binary logs began anew, for example after \
+`restore --method physical`. mariadb-operator skips every log whose number it has archived before, and reports no error. Recent changes are \
+not in the archive, and later it mixes two histories. This finding ends when the primary passes that transaction, but the fault remains.
+
+Begin a new archive. Create a `PointInTimeRecovery` object with an empty prefix, name it in `spec.pointInTimeRecoveryRef`, remove \
+`status.pointInTimeRecovery` from the `MariaDB` object (`kubectl edit --subresource=status`), and make a new physical backup. Keep the old \
+archive for times before the restore.";
 }

@@ -16,6 +16,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::gtid::Gtid;
 use super::names::Ordinal;
 use super::position::Position;
 
@@ -115,6 +116,12 @@ pub struct OperatorSpec {
     /// `spec.maintenance`, while it is enabled (26.6 and later).
     #[serde(default)]
     pub maintenance: Option<Maintenance>,
+    /// `spec.multiCluster.primary`, while that is enabled: the cluster from which the others replicate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_cluster: Option<String>,
+    /// `spec.pointInTimeRecoveryRef.name`: the operator archives the binary logs of the primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub binary_log_archive: Option<String>,
 }
 
 /// What the operator's maintenance mode does. The operator enforces it every 10 s.
@@ -181,6 +188,9 @@ pub struct MariaDbStatus {
     /// `status.scaleOutInitialIndex`: set only while a replication scale-out runs.
     pub scale_out_from: Option<Ordinal>,
     pub server_certificate_ends: Option<Timestamp>,
+    /// `status.pointInTimeRecovery.lastArchivedGtid`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_archived: Option<Gtid>,
 }
 
 /// `status.galeraRecovery`.

@@ -130,6 +130,8 @@ pub(crate) fn operator_view() -> OperatorView {
             seeds_from: None,
             recovers_replicas: false,
             maintenance: None,
+            primary_cluster: None,
+            binary_log_archive: None,
         },
         status: MariaDbStatus {
             conditions: vec![

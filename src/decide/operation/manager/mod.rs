@@ -77,3 +77,19 @@ pub fn grace_period_field(seen: &Snapshot) -> String {
         ),
     }
 }
+
+/// The other cluster of which the manager has made this one a standby.
+#[must_use]
+pub fn primary_cluster(seen: &Snapshot) -> Option<&str> {
+    let view = view(seen)?;
+    view.spec
+        .primary_cluster
+        .as_deref()
+        .filter(|primary| *primary != view.name)
+}
+
+/// The `PointInTimeRecovery` object by which the manager archives the binary logs.
+#[must_use]
+pub fn binary_log_archive(seen: &Snapshot) -> Option<&str> {
+    view(seen)?.spec.binary_log_archive.as_deref()
+}

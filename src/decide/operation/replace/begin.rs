@@ -7,6 +7,7 @@ use crate::decide::operation::action::Range;
 use crate::decide::operation::formation::server;
 use crate::decide::operation::manager;
 use crate::decide::operation::plan::Refusal;
+use crate::decide::operation::standby::standby_refusal;
 use crate::decide::operation::stopped::Stopped;
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{On, SqlEffect, choose};
@@ -77,6 +78,9 @@ pub(super) fn examine(
         .filter_map(|member| member.server.known().err());
     if let Some(why) = unknown.find(|why| matches!(why, Why::Forbidden(_))) {
         return Err(why.clone());
+    }
+    if let Some(refusal) = standby_refusal(seen) {
+        return Ok(Err(refusal));
     }
     let examined = || {
         // mariadb-operator scales the StatefulSet to 0 for a recovery of its own.
@@ -224,6 +228,11 @@ fn fits(backup: &Backup, pod: &str, server: &Server) -> Result<(), String> {
     if server.is_delayed() || server.channels.len() > 1 {
         return Err(format!(
             "{pod} is a delayed replica or has several sources: that would not be restored"
+        ));
+    }
+    if server.binlog.in_innodb {
+        return Err(format!(
+            "the binary log of {pod} is in InnoDB (binlog_storage_engine), and cannot be replaced: use --method logical"
         ));
     }
     let Some(origin) = &backup.origin else {

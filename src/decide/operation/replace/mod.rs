@@ -18,6 +18,7 @@ use uuid::Uuid;
 
 use crate::decide::finding::NextCommand;
 use crate::decide::operation::manager;
+use crate::decide::rules::backup::ARCHIVE_AHEAD;
 use crate::model::disk::{Disk, StateFile};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -309,7 +310,7 @@ impl Replacing {
             .collect()
     }
 
-    fn notes(&self) -> Vec<String> {
+    fn notes(&self, seen: &Snapshot) -> Vec<String> {
         let accounts = match self.accounts {
             Some(_) => {
                 "Existing accounts keep their passwords. Accounts and privileges that were removed since the backup return."
@@ -319,7 +320,11 @@ impl Replacing {
             }
         };
         let logs = "The binary logs begin anew: replicas outside of this StatefulSet must be created again, and --to-time requires a new backup.";
-        [accounts, logs].map(str::to_owned).to_vec()
+        [accounts, logs]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(archive_warning(seen))
+            .collect()
     }
 
     fn learns_files(&mut self, files: &BTreeMap<Ordinal, Disk>) {
@@ -357,6 +362,17 @@ fn most_advanced(files: &BTreeMap<Ordinal, Disk>) -> Option<Ordinal> {
         files.iter().map(position).collect::<Option<_>>()?;
     let (first, last) = (positions.first()?, positions.last()?);
     (first.0 == last.0).then_some(last.2.0)
+}
+
+/// The warning if mariadb-operator archives the binary logs: it skips every number that it has
+/// archived before, without an error.
+fn archive_warning(seen: &Snapshot) -> Option<String> {
+    let archive = manager::binary_log_archive(seen)?;
+    Some(format!(
+        "Warning: mariadb-operator does not archive the new binary logs to PointInTimeRecovery {archive}, because their numbers begin \
+         at 1 again. After the restore, begin a new archive as `kubectl mariadb explain {}` shows. --method logical keeps the archive working.",
+        ARCHIVE_AHEAD.code
+    ))
 }
 
 fn archive_name(number: u32) -> String {
@@ -440,7 +456,7 @@ impl Procedure for Replacing {
         .concat();
         Ok(Decision::Go(Plan {
             steps,
-            notes: self.notes(),
+            notes: self.notes(seen),
             ..Plan::default()
         }))
     }
@@ -474,7 +490,7 @@ impl Procedure for Replacing {
     }
 
     /// Where the old data is.
-    fn remarks(&self, _seen: &Snapshot) -> Vec<String> {
+    fn remarks(&self, seen: &Snapshot) -> Vec<String> {
         if self.archives == 0 {
             return vec![format!(
                 "This restore may have created the PVCs {}, {}.",
@@ -506,7 +522,8 @@ impl Procedure for Replacing {
                 archive_name(self.archives)
             )
         });
-        [old].into_iter().chain(later).collect()
+        let archive = archive_warning(seen).filter(|_| self.reached >= Reached::Replaced);
+        [old].into_iter().chain(later).chain(archive).collect()
     }
 
     fn begins(&mut self, step: &Step, _at: Timestamp) {

@@ -2,7 +2,8 @@ use super::*;
 use crate::model::fact::Fact;
 use crate::model::folders::FolderContents;
 use crate::model::testing::{
-    backup, fixture, galera, healthy_galera, healthy_replication, noon, server_of, silence, single,
+    backup, fixture, galera, healthy_galera, healthy_replication, noon, operated_replication,
+    server_of, silence, single, view_of,
 };
 
 fn begun(seen: &Snapshot) -> Result<(Memo, Replacing), String> {
@@ -166,4 +167,36 @@ fn servers_that_would_not_work_with_the_files_are_refused() {
         why(|seen| (1..3).for_each(|ordinal| server_of(seen, ordinal).channels.clear()))
             .contains("one primary")
     );
+}
+
+#[test]
+fn a_binary_log_in_innodb_and_a_standby_are_refused() {
+    let mut in_innodb = healthy_replication();
+    server_of(&mut in_innodb, 0).binlog.in_innodb = true;
+    assert!(
+        begun(&in_innodb)
+            .unwrap_err()
+            .contains("use --method logical")
+    );
+
+    let mut standby = healthy_galera();
+    server_of(&mut standby, 0).channels = server_of(&mut healthy_replication(), 1).channels.clone();
+    assert!(begun(&standby).unwrap_err().contains("MDB806"));
+}
+
+#[test]
+fn the_plan_warns_that_the_operator_stops_archiving_binary_logs() {
+    let mut seen = operated_replication();
+    let warns = |seen: &Snapshot| {
+        begun(seen)
+            .unwrap()
+            .1
+            .notes(seen)
+            .iter()
+            .any(|note| note.contains("PointInTimeRecovery pitr"))
+    };
+    assert!(!warns(&seen));
+
+    view_of(&mut seen).spec.binary_log_archive = Some("pitr".to_owned());
+    assert!(warns(&seen));
 }

@@ -5,7 +5,7 @@ use crate::decide::rules::backup as rule;
 use crate::decide::verdict::kubernetes::before;
 use crate::decide::verdict::scene::Scene;
 use crate::model::manager::Operator;
-use crate::model::operator::OperatorBackup;
+use crate::model::operator::{OperatorBackup, OperatorView};
 
 use super::object;
 
@@ -129,4 +129,43 @@ fn late(scene: &Scene, operator: &Operator, backup: &OperatorBackup) -> Option<F
         backup.schedule.as_deref().unwrap_or_default(),
     );
     Some(with_condition(finding, backup).kubectl(&describe(operator, backup)))
+}
+
+/// The operator's binary log archive ends with a transaction that the primary has not reached.
+pub(super) fn archive_ahead(
+    scene: &Scene,
+    operator: &Operator,
+    view: &OperatorView,
+) -> Option<Finding> {
+    let archive = view.spec.binary_log_archive.as_ref()?;
+    let archived = view.status.last_archived?;
+    let primary = view.status.current_primary_index?;
+    let server = scene.seen.members.get(&primary)?.server.known().ok()?;
+    let reached = server.gtid.binlog_pos.0.get(&archived.domain);
+    if reached.is_some_and(|reached| reached.sequence >= archived.sequence) {
+        return None;
+    }
+
+    let pod = scene.pod_name(primary);
+    let summary = format!(
+        "the binary logs of {pod} are not archived: PointInTimeRecovery {archive} ends with a transaction of an earlier history"
+    );
+    Some(
+        Finding::new(&rule::ARCHIVE_AHEAD, summary)
+            .seen(
+                format!(
+                    "status.pointInTimeRecovery.lastArchivedGtid of {}",
+                    object(operator)
+                ),
+                archived,
+            )
+            .seen(
+                format!("gtid_binlog_pos of {pod}"),
+                reached.map_or_else(|| "empty".to_owned(), ToString::to_string),
+            )
+            .kubectl(&format!(
+                "describe pointintimerecoveries.{} {archive}",
+                operator.group.name()
+            )),
+    )
 }

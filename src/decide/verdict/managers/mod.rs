@@ -28,6 +28,7 @@ pub(super) fn findings(scene: &Scene) -> Vec<Finding> {
         };
         found.extend(operator::findings(&eye));
         found.extend(primary::findings(&eye));
+        found.extend(backups::archive_ahead(scene, operator, view));
     }
     found
 }

@@ -331,8 +331,22 @@ fn leftovers() -> Vec<Case> {
     ]
 }
 
+/// The operator archives the binary logs, and has come to the primary's newest transaction plus `ahead`.
+fn archive_logs(seen: &mut Snapshot, ahead: u64) {
+    let mut archived = server_of(seen, 0).gtid.binlog_pos.0[&0];
+    archived.sequence += ahead;
+    view_of(seen).spec.binary_log_archive = Some("pitr".to_owned());
+    view_of(seen).status.last_archived = Some(archived);
+}
+
 fn backups() -> Vec<Case> {
     vec![
+        Case {
+            rule: &backup::ARCHIVE_AHEAD,
+            base: replication,
+            hit: |seen| archive_logs(seen, 1),
+            miss: |seen| archive_logs(seen, 0),
+        },
         Case {
             rule: &backup::NONE,
             base: galera,
