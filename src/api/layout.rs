@@ -415,6 +415,12 @@ const BOOTSTRAP_VARIABLES: [&str; 2] = ["MARIADB_GALERA_CLUSTER_BOOTSTRAP", "WSR
 
 /// The switch in an argument or in a script. A script that decides for itself when to use it is no switch.
 fn switch_in(text: &str) -> Option<&'static str> {
+    // `forceBootstrap` of Bitnami's chart. Its condition only asks for the ordinal.
+    const FORCED_BY_CHART: &str = "export MARIADB_GALERA_CLUSTER_BOOTSTRAP=yes";
+    if text.contains(FORCED_BY_CHART) && text.contains("\"$NODE_ID\" -eq") {
+        return Some(FORCED_BY_CHART);
+    }
+
     let decides = text
         .split_whitespace()
         .any(|token| matches!(token, "if" | "case" | "&&" | "||" | "[" | "[["));

@@ -138,7 +138,12 @@ look_at_files() {
   printf %s "$flags"
   [ -n "$MARIADB_GALERA_CLUSTER_BOOTSTRAP" ] && [ "$MARIADB_GALERA_CLUSTER_BOOTSTRAP" != no ] && echo "environment MARIADB_GALERA_CLUSTER_BOOTSTRAP"
   grep -rlsEi '^[[:space:]]*(wsrep[-_]new[-_]cluster[[:space:]]*(=[[:space:]]*"?(on|1|true)"?[[:space:]]*)?|wsrep[-_]cluster[-_]address[[:space:]]*=[[:space:]]*"?gcomm://"?[[:space:]]*)$' \
-    /etc/mysql /etc/my.cnf /etc/my.cnf.d /opt/bitnami/mariadb/conf 2>/dev/null | while IFS= read -r f; do echo "file $f"; done
+    /etc/mysql /etc/my.cnf /etc/my.cnf.d /opt/bitnami/mariadb/conf 2>/dev/null | while IFS= read -r f; do
+    # Bitnami's start script sets the address in this file anew at every start, from this variable.
+    [ "$f" != /opt/bitnami/mariadb/conf/my.cnf ] || [ -z "$MARIADB_GALERA_CLUSTER_ADDRESS" ] ||
+      grep -qi '^[[:space:]]*wsrep[-_]new[-_]cluster' "$f" || continue
+    echo "file $f"
+  done
 }
 
 # Whether a stopped server has a replication source, and the GTID state at the end of its binary logs: each .state file after its name.
