@@ -111,7 +111,7 @@ pub async fn send(
     file: &mut dyn Read,
     done: &str,
 ) -> Result<(), Cut> {
-    let mut exec = open(api, pod, script).await?;
+    let mut exec = open(api, pod, &format!("{REPORT_FAILURE}\n{script}")).await?;
     let (mut piece, mut said, mut printed) =
         (vec![0; PIECE], ScriptStderr::default(), String::new());
     let mut is_sent = false;
@@ -133,11 +133,19 @@ pub async fn send(
             Some(Arrival::Stderr(bytes)) => said.push(&bytes),
             Some(Arrival::Ended(end)) => return Err(said.why(end).into()),
         }
+        if let Some(code) = said.value("exit").and_then(|code| code.parse().ok()) {
+            return Err(said.why(ChannelEnd::Exited(code)).into());
+        }
         if printed.lines().any(|line| line == done) && printed.ends_with('\n') {
             return Ok(());
         }
     }
 }
+
+/// Makes a script print its exit code if it fails. The exec itself does not report the end of a
+/// script that has left input unread.
+const REPORT_FAILURE: &str =
+    r#"trap 'code=$?; [ $code = 0 ] || echo "kubectl-mariadb: exit $code" >&2' EXIT"#;
 
 async fn open(api: &Api, pod: &PodRef, script: &str) -> Result<Duplex, Why> {
     api.fresh_credential().await;
@@ -190,7 +198,7 @@ impl ScriptStderr {
             .0
             .lines()
             .map(str::trim)
-            .filter(|line| !matches!(*line, "" | "."))
+            .filter(|line| !matches!(*line, "" | ".") && value(line, "exit").is_none())
             .collect();
         let last = lines[lines.len().saturating_sub(LINES)..].join("; ");
         Why::Failed(if last.is_empty() {

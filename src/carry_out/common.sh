@@ -32,3 +32,13 @@ find_tool() {
   done
   fail "the container has no $1"
 }
+# Copies between two pods require socat, which the image of Bitnami's chart without Galera lacks.
+require_socat() {
+  command -v socat >/dev/null 2>&1 ||
+    fail "the image has no socat, which copies between pods require; backups in a local file or a bucket work, restored without --to-time and --method physical"
+}
+# Prints the first errors in the log $1 of a program, or else its last lines, as one line. Later errors are consequences.
+print_cause() {
+  { grep -i -e error -e denied -e read-only -e 'no space' -e 'cannot ' -e "can't " "$1" | grep -v -e '\[Note]' -e '\[Warning]' | grep -m 2 . ||
+    tail -n 2 "$1"; } | tr '\n' ' '
+}

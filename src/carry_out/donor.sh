@@ -18,7 +18,7 @@ give() {
   beat
   copied=$({ { print_copy; echo $? >&3; print_healthcheck; } | socat -u STDIN "$to,retry=20,interval=1,connect-timeout=5" >&2; } 3>&1)
   rest
-  [ "$copied" = 0 ] || fail "$(tail -n 3 "$work/log")"
+  [ "$copied" = 0 ] || fail "$(print_cause "$work/log")"
   echo "$done"
 }
 

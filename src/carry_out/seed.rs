@@ -17,7 +17,10 @@ use super::in_pod::{self, Broken, run};
 
 const DONOR: &str = include_str!("donor.sh");
 /// A physical copy of a running server.
-pub(super) const COPY: &str = include_str!("copy.sh");
+pub(super) const COPY: &str = concat!(
+    include_str!("../decide/helper/folders.sh"),
+    include_str!("copy.sh")
+);
 
 impl Hands<'_> {
     /// Creates the PVCs of `ordinal`, each as large as that of `like`. Those of an earlier attempt are used as they are.

@@ -8,6 +8,7 @@ use crate::api::secret::with_password;
 use crate::cli::{Request, VerifyData};
 use crate::decide::sql::{On, SqlEffect, choose};
 use crate::failure::{Exit, Failure, Kind};
+use crate::model::backup::is_database_name;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
@@ -109,7 +110,7 @@ async fn comparing(
     }
     let tables: Vec<_> = tables
         .into_iter()
-        .filter(|table| wanted(&table.database))
+        .filter(|table| is_database_name(&table.database) && wanted(&table.database))
         .collect();
     let (mut last, mut rows, mut compared) = (Instant::now(), 0, Vec::new());
     for (index, table) in tables.iter().enumerate() {

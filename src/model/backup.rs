@@ -302,16 +302,29 @@ pub fn is_own(database: &str) -> bool {
     OWN.iter().any(|own| own.eq_ignore_ascii_case(database))
 }
 
+/// Whether a schema that a server reports can be a database. It adds a prefix to the name of a
+/// folder that it cannot have created, such as `lost+found`, and rejects that name in statements.
+#[must_use]
+pub fn is_database_name(schema: &str) -> bool {
+    !schema.starts_with("#mysql50#")
+}
+
 /// The description of a backup, from its text.
 ///
 /// # Errors
 /// The rest of a sentence that begins with the name of the file.
 pub fn readable(text: &str) -> Result<Backup, String> {
-    let backup: Backup =
+    let mut backup: Backup =
         serde_json::from_str(text).map_err(|problem| format!("describes no backup: {problem}"))?;
     if backup.format > FORMAT {
         return Err("was written by a newer version of kubectl mariadb".to_owned());
     }
+
+    // Earlier releases listed every folder of the data directory.
+    backup
+        .contents
+        .databases
+        .retain(|database| is_database_name(&database.name));
     Ok(backup)
 }
 

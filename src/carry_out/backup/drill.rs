@@ -11,7 +11,7 @@ use crate::decide::dump::Awaited;
 use crate::decide::helper::{BACKUPS, CONTAINER, DRILL, HelperKind, listens_to, way_to};
 use crate::decide::logs::{Window, window};
 use crate::model::backup::{Backup, Contents, Method};
-use crate::model::changes::Change;
+use crate::model::changes::{Change, Replay};
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
@@ -19,6 +19,7 @@ use crate::model::place::{OnClaim, Place};
 use crate::model::snapshot::Snapshot;
 
 use super::relay::{Side, relay};
+use super::schemas::foreign_folder_filter;
 use super::{FILES, LOAD, SEND, contents, send_file};
 
 const SERVER: &str = include_str!("drill.sh");
@@ -113,6 +114,7 @@ impl Drill {
             ("lower", lower.as_str()),
             ("size", &backup.dump.size_bytes.to_string()),
             ("packer", backup.dump.packer()),
+            ("filter", &foreign_folder_filter(&[])),
             ("from", &from),
             (
                 "pod",
@@ -159,7 +161,7 @@ impl Drill {
         })
     }
 
-    /// Applies the changes since the backup, up to and including the second `until`. Returns the last transaction, if there was any.
+    /// Applies the changes since the backup, up to and including the second `until`. Proves that all were applied.
     ///
     /// # Errors
     /// The binary logs do not contain all of them, or one cannot be applied.
@@ -169,10 +171,10 @@ impl Drill {
         seen: &Snapshot,
         backup: &Backup,
         until: Timestamp,
-    ) -> Result<Option<Change>, Why> {
+    ) -> Result<Replay, Why> {
         let Window { ordinal, since } =
             window(seen, backup, until).map_err(|failure| Why::Failed(failure.message))?;
-        // The program stops before the first event at this time.
+        // The replay stops before the first transaction at this time.
         let end = until
             .checked_add(Span::new().seconds(1))
             .unwrap_or(until)
@@ -196,7 +198,19 @@ impl Drill {
                 last.at
             )));
         }
-        Ok(told.lines().rev().find_map(|line| line.parse().ok()))
+        let replay = Replay {
+            last: told.lines().rev().find_map(|line| line.parse().ok()),
+            next: value(&told, "next is").and_then(|line| line.parse().ok()),
+        };
+        replay
+            .verify(&since, value(&told, "stops at"), until)
+            .map_err(|gap| {
+                Why::Failed(format!(
+                    "the binary logs of {} were not applied up to {until}: {gap}",
+                    seen.pod_name(ordinal)
+                ))
+            })?;
+        Ok(replay)
     }
 
     /// Runs the SQL that the function `call` sends from a server of the cluster. Returns what that function has printed.

@@ -5,6 +5,7 @@
 home=$volume/.kubectl-mariadb
 
 begin() {
+  [ -z "$datadir_of_cluster" ] || require_socat
   umask 077
   mkdir -p "$home/data" "$home/tmp" || fail "the volume of the temporary server cannot be written"
   as_owner=''
@@ -15,7 +16,8 @@ begin() {
 
 # The options of the cluster without which its files cannot be read.
 write_settings() {
-  [ ! -f /opt/bitnami/mariadb/conf/my.cnf ] || defaults=--defaults-file=/opt/bitnami/mariadb/conf/my.cnf
+  option_file=$(print_bitnami_option_file)
+  [ -z "$option_file" ] || defaults=--defaults-file=$option_file
   find_configured
   printf '%s\n%s\n' "$configured" "$SERVER_OPTIONS" | sed 's/^--\(loose.\)\{0,1\}//' >"$home/options"
   wanted='innodb.(page.size|data.file.path|undo.tablespaces|encrypt)|aria.(encrypt|block.size)|plugin.(load|dir|maturity)|[a-z]+.key.management'
@@ -43,7 +45,7 @@ serve() {
     --loose-simple-password-check=OFF --loose-cracklib-password-check=OFF </dev/null >"$home/log" 2>&1 &
   server=$!
   until [ -S "$home/socket" ] && grep -q 'ready for connections' "$home/log"; do
-    kill -0 "$server" 2>/dev/null || fail "no server starts on the backup: $(grep ERROR "$home/log" | tail -n 3)"
+    kill -0 "$server" 2>/dev/null || fail "no server starts on the backup: $(print_cause "$home/log")"
     sleep 0.2
   done
 }
@@ -53,7 +55,7 @@ start_dump() {
   begin
   find_tool mariadb-install-db mysql_install_db
   "$tool" --defaults-file="$home/my.cnf" $as_owner --datadir="$home/data" --auth-root-authentication-method=normal --skip-test-db \
-    >"$home/log" 2>&1 </dev/null || fail "no empty database could be made: $(tail -n 3 "$home/log")"
+    >"$home/log" 2>&1 </dev/null || fail "no empty database could be made: $(print_cause "$home/log")"
   serve
   rest
   [ -n "$packer" ] || trailer=$home/trailer
@@ -74,8 +76,13 @@ prepare() {
   extract "$tool" -x -C "$home/data"
   # mariadb-backup writes this file last: without it, the copy is incomplete.
   [ -e "$home/data/mariadb_backup_info" ] || [ -e "$home/data/xtrabackup_info" ] || fail "the backup ended before it was complete"
+  for name in "$home"/data/*.ibb; do
+    [ ! -e "$name" ] || [ -z "$datadir_of_cluster" ] || fail "the backup has its binary log in InnoDB: restore it with --method logical"
+  done
+  # The server would take these empty folders for databases with invalid names.
+  for name in "$home"/data/*[!A-Za-z0-9_@#]*/; do rm -rf "$name"; done
   find_tool mariadb-backup mariabackup
-  "$tool" --prepare --target-dir="$home/data" >"$home/log" 2>&1 </dev/null || fail "the backup cannot be prepared: $(tail -n 3 "$home/log")"
+  "$tool" --prepare --target-dir="$home/data" >"$home/log" 2>&1 </dev/null || fail "the backup cannot be prepared: $(print_cause "$home/log")"
 }
 
 prepare_copy() { prepare; rest; echo "$done"; }
@@ -170,7 +177,7 @@ DROP USER '$MARIADB_ROOT_USER'@localhost;
 SHUTDOWN;
 SQL
   while [ -n "$pid" ]; do sleep 0.2; find_server; done 2>/dev/null
-  grep -q ': Shutdown complete$' "$home/log" || fail "the temporary server did not shut down: $(tail -n 3 "$home/log")"
+  grep -q ': Shutdown complete$' "$home/log" || fail "the temporary server did not shut down: $(print_cause "$home/log")"
   (umask 077 && echo "$probe" >"$home/finished") && sync -f "$home" || fail "the volume of the temporary server cannot be written"
   rest
   echo "$done"

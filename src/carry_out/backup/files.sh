@@ -1,12 +1,11 @@
-# The files in a data directory. POSIX sh.
+# The files in a data directory. POSIX sh, after folders.sh.
 
 # Prints the databases and the files of the storage engines in the current directory. Not logs, the replication source, the state of Galera,
 # or files of other programs, such as certificates.
 engine_files() {
   for name in ./*; do
     if [ -d "$name" ]; then
-      [ -z "$(find "$name/" -maxdepth 1 \( -name db.opt -o -name '*.frm' -o -name '*.ibd' -o -name 'MANIFEST-*' \) 2>/dev/null | head -n 1)" ] ||
-        echo "$name"
+      ! is_database_folder "$name" || echo "$name"
     else
       case $name in ./ibdata*|./ib_*|./undo[0-9]*|./aria_log*|./*_upgrade_info) echo "$name" ;; esac
     fi

@@ -1,5 +1,6 @@
 # Runs compressed SQL. POSIX sh, after client.sh and common.sh. Set by the caller: packer (the program that decompresses it, if known), and listen (an
-# address for socat) or from (a path). If both are empty, the SQL comes from stdin and has $size bytes.
+# address for socat) or from (a path). If both are empty, the SQL comes from stdin and has $size bytes. filter: a program for
+# sed -E through which the SQL passes, or empty.
 
 print_file() {
   if [ -n "$listen" ]; then socat -u "$listen" STDOUT
@@ -28,6 +29,10 @@ note_end() {
   LC_ALL=C sed -e '/^-- Host: /h' -e '/^-- Current Database: /h' \
     -e '/^-- .*able structure for /{x;s/^-- Host: .* Database: \([^`][^`]*\)$/CREATE DATABASE IF NOT EXISTS `\1`; USE `\1`;/p;s/.*//;x;}' \
     -e "\${/^-- Dump completed/w $trailer" -e '}'
+}
+
+apply_filter() {
+  if [ -n "$filter" ]; then LC_ALL=C sed -E "$filter"; else cat; fi
 }
 
 # Removes the first line of a newer dump, which enables sandbox mode: clients from before June 2024 do not understand it. Tables may be older
@@ -68,7 +73,7 @@ load() {
   [ -z "$packer" ] || command -v "$packer" >/dev/null 2>&1 || fail "the container has no $packer"
   beat
   accept_all >&2
-  ended=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | note_end | prepare_sql |
+  ended=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | note_end | apply_filter | prepare_sql |
     { query --max-allowed-packet=1G --binary-mode >&2; echo "loaded:$?" >&3; }; } 3>&1)
   accept_as_before >&2
   rest

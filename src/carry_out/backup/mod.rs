@@ -8,6 +8,7 @@ pub mod operated;
 mod relay;
 mod replace;
 mod restore;
+mod schemas;
 pub mod snapshot;
 pub mod store;
 
@@ -23,7 +24,7 @@ use crate::api::transfer::{Received, receive, send, value};
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
 use crate::decide::dump::Awaited;
-use crate::model::backup::{Backup, Compression, Contents, Database, Dump, Method, Origin};
+use crate::model::backup::{Backup, Compression, Contents, Dump, Method, Origin};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::position::Position;
@@ -38,16 +39,15 @@ use super::server::Connection;
 use bucket::ObjectStore;
 use file::{Part, describe};
 pub use file::{all, described, intact, remove};
+use schemas::{Schemas, foreign_folder_filter};
 use store::Store;
 
 const SEND: &str = include_str!("send.sh");
-const FILES: &str = include_str!("files.sh");
+const FILES: &str = concat!(
+    include_str!("../../decide/helper/folders.sh"),
+    include_str!("files.sh")
+);
 const LOAD: &str = include_str!("load.sh");
-
-/// Views are no tables of their own.
-const DATABASES: &str = "SELECT s.SCHEMA_NAME, COUNT(t.TABLE_NAME), COALESCE(SUM(t.DATA_LENGTH), 0) FROM information_schema.SCHEMATA s LEFT JOIN \
-                         information_schema.TABLES t ON t.TABLE_SCHEMA = s.SCHEMA_NAME AND t.TABLE_TYPE <> 'VIEW' \
-                         GROUP BY s.SCHEMA_NAME ORDER BY s.SCHEMA_NAME";
 
 /// How long a server may take to apply what the others had committed. In seconds.
 const CATCHES_UP: u32 = 60;
@@ -77,31 +77,21 @@ pub async fn contents(api: &Api, pod: &PodRef, awaited: &Awaited) -> Result<Cont
             }
         }
     }
-    let rows = connection.tell(DATABASES).await?;
+    let databases = Schemas::read(api, pod, &mut connection).await?.databases;
     let lower = connection.tell("SELECT @@lower_case_table_names").await?;
     connection.end();
-    let database = |row: Vec<Option<String>>| {
-        let mut fields = row.into_iter().flatten();
-        let (name, tables, bytes) = (
-            fields.next()?,
-            fields.next()?.parse().ok()?,
-            fields.next()?.parse().ok()?,
-        );
-        Some(Database {
-            name,
-            tables,
-            data_bytes: Some(bytes),
-        })
-    };
-    let contents = || {
-        let lower_case_table_names = lower.first()?.first()?.as_deref()?.parse().ok()?;
-        Some(Contents {
-            databases: rows.into_iter().map(database).collect::<Option<_>>()?,
-            lower_case_table_names,
-            events: Vec::new(),
-        })
-    };
-    contents().ok_or_else(|| Denied::Lost("the list of databases is not readable".to_owned()))
+
+    let lower_case_table_names = lower
+        .concat()
+        .pop()
+        .flatten()
+        .and_then(|setting| setting.parse().ok())
+        .ok_or_else(|| Denied::Lost("lower_case_table_names is not readable".to_owned()))?;
+    Ok(Contents {
+        databases,
+        lower_case_table_names,
+        events: Vec::new(),
+    })
 }
 
 /// The names of the scheduled events that run, on whichever server. Those of a server that cannot be asked are missing.
@@ -382,15 +372,25 @@ fn second(clock: Clock) -> Timestamp {
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }
 
-/// Runs the dump in `file` on a server.
+/// Runs the dump in `file` on a server that has these `foreign_folders` in its data directory.
 ///
 /// # Errors
 /// Why it was not run to its end.
-pub async fn load(api: &Api, pod: &PodRef, dump: &Dump, file: &Path) -> Result<(), Why> {
+async fn load(
+    api: &Api,
+    pod: &PodRef,
+    dump: &Dump,
+    file: &Path,
+    foreign_folders: &[String],
+) -> Result<(), Why> {
     let size = dump.size_bytes.to_string();
     let script = in_pod::script(
         api,
-        &[("size", &size), ("packer", dump.packer())],
+        &[
+            ("size", &size),
+            ("packer", dump.packer()),
+            ("filter", &foreign_folder_filter(foreign_folders)),
+        ],
         &[LOAD],
         "load",
     );

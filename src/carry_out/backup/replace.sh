@@ -3,15 +3,37 @@
 
 # Tests what the other functions require. The server may still run.
 try_volumes() {
-  for name in tar socat sha256sum find; do find_tool "$name"; done
+  require_socat
+  for name in tar sha256sum find; do find_tool "$name"; done
   [ -w "$folder" ] || fail "the PVC for the archive cannot be written"
-  unreadable=$(find "$datadir/" -name lost+found -prune -o ! -type l ! -readable -print 2>/dev/null | head -n 1)
-  [ ! -e "$unreadable" ] || fail "$unreadable cannot be read"
+  [ ! -d "$datadir" ] || try_files
   [ -n "$(find "$datadir/" -maxdepth 3 -name grastate.dat -o -name 'master*.info' 2>/dev/null)" ] || echo "kubectl-mariadb: joins none"
   echo "$done"
 }
 
-# Writes $file.part, without caches.
+# Tests the files in the data directory. They may be the only evidence: no server needs to respond.
+try_files() {
+  cd "$datadir" || fail "$datadir cannot be read"
+  unreadable=$(archived_files | while IFS= read -r name; do find "$name" ! -type l ! -readable 2>/dev/null; done | head -n 1)
+  [ ! -e "$unreadable" ] || fail "$datadir/${unreadable#./} cannot be read"
+  for name in ./*.ibb; do
+    [ ! -e "$name" ] || fail "the binary log is in InnoDB ($name), and cannot be replaced: restore with --method logical"
+  done
+  for name in master.info master-*.info; do
+    [ ! -e grastate.dat ] || [ ! -s "$name" ] ||
+      fail "this Galera member replicates from another cluster: restore that one, or first delete $datadir/$name to end this replication"
+  done
+}
+
+# Prints what an archive contains of the current directory: all but caches, and foreign folders, which stay as they are.
+archived_files() {
+  for name in ./* ./.[!.]*; do
+    case $name in ./galera.cache|./ibtmp1) continue ;; esac
+    [ ! -e "$name" ] || is_foreign_folder "$name" || echo "$name"
+  done
+}
+
+# Writes $file.part.
 archive() {
   mkdir -p "$datadir" && cd "$datadir" || fail "$datadir cannot be read"
   packer=gzip
@@ -19,7 +41,7 @@ archive() {
   umask 077
   rm -f "$folder/$file" "$folder/$file.json"
   beat
-  ended=$({ { tar -c -f - --exclude=./lost+found --exclude=./galera.cache --exclude=./ibtmp1 .; echo "read:$?" >&3; } |
+  ended=$({ { archived_files | tar -c -f - -T -; echo "read:$?" >&3; } |
     { "$packer" -q -c -1; echo "packed:$?" >&3; } | { tee "$folder/$file.part"; echo "stored:$?" >&3; } | sha256sum >&3; } 3>&1)
   rest
   for step in read packed stored; do

@@ -11,11 +11,12 @@ use crate::carry_out::drain::release;
 use crate::carry_out::server::{Connection, close, open, told};
 use crate::decide::dump::Awaited;
 use crate::decide::operation::learned::Saved;
-use crate::model::backup::Dump;
+use crate::model::backup::{Dump, is_database_name};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
+use super::schemas::Schemas;
 use super::{Order, To, contents, events, load};
 
 impl Hands<'_> {
@@ -88,26 +89,36 @@ impl Hands<'_> {
         drops: &[String],
     ) -> Result<(), Denied> {
         let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
+        let mut connection = Connection::open(self.api, &pod).await?;
+        let foreign_folders = Schemas::read(self.api, &pod, &mut connection)
+            .await?
+            .foreign_folders;
+        if dump.is_some() {
+            // An open transaction would delay DROP DATABASE.
+            release(&mut connection).await?;
+        }
+        connection.end();
+
+        // The journal of an earlier release may name folders that are no databases.
         let drops: Vec<String> = drops
             .iter()
+            .filter(|name| is_database_name(name) && !foreign_folders.contains(name))
             .map(|name| format!("DROP DATABASE IF EXISTS `{}`", name.replace('`', "``")))
             .collect();
         if !drops.is_empty() {
             told(self.api, &pod, &drops).await?;
         }
         if let Some(dump) = dump {
-            // An open transaction would delay DROP DATABASE.
-            let mut connection = Connection::open(self.api, &pod).await?;
-            release(&mut connection).await?;
-            connection.end();
-            load(self.api, &pod, dump, Path::new(file))
+            load(self.api, &pod, dump, Path::new(file), &foreign_folders)
                 .await
                 .map_err(|why| Denied::Refused(why.to_string()))?;
         }
-        let there = contents(self.api, &pod, &Awaited::Nothing).await?.databases;
+        let mut connection = Connection::open(self.api, &pod).await?;
+        let schemas = Schemas::read(self.api, &pod, &mut connection).await?;
+        connection.end();
         match names
             .iter()
-            .find(|name| !there.iter().any(|database| database.name == **name))
+            .find(|name| is_database_name(name) && !schemas.contains(name))
         {
             None => Ok(()),
             Some(missing) => Err(Denied::Refused(format!(

@@ -33,7 +33,7 @@ end_all() {
 # Sends the output of the command "$@". The command writes `made:` and its exit code to descriptor 3, and details of the backup to 5.
 send() {
   [ -n "$packer" ] || { packer=gzip; command -v zstd >/dev/null 2>&1 && packer=zstd; }
-  [ -z "$to" ] || command -v socat >/dev/null 2>&1 || fail "the container has no socat"
+  [ -z "$to" ] || require_socat
   beat
   # 4: the original stdout. 6: the report of dd, which counts the bytes.
   exec 4>&1 5>&2
@@ -66,9 +66,18 @@ dump() {
   find_client && log_in
   find_tool mariadb-dump mysqldump
   left_out='' history=''
+  note_copied_folders
   keep_history "$@"
   find_broken_views
   ignore_views "$@"
+}
+
+# Folders with files of tables whose names no database can have, such as shop.bak. A dump of them could not be loaded.
+note_copied_folders() {
+  copies=$(ask "SELECT DISTINCT CONCAT('kubectl-mariadb: left out the folder ', SUBSTRING(TABLE_SCHEMA, 10), ', which is not a database') \
+    FROM information_schema.TABLES WHERE TABLE_SCHEMA LIKE '#mysql50#%'")
+  [ -z "$copies" ] || left_out="$copies
+"
 }
 
 # Without this option, a dump contains only the current rows of system-versioned tables. Older programs do not have it, and none accepts tables
@@ -148,7 +157,8 @@ copy() {
 copied() {
   print_copy --slave-info
   ended=$?
-  [ "$ended" = 0 ] || tail -n 3 "$work/log" >&2
+  [ "$ended" = 0 ] || echo "$(print_cause "$work/log")" >&2
+  printf %s "$left_out" >&5
   # The GTID position of the binary log or, on a replica without one, gtid_slave_pos.
   for line in "s/.*GTID of the last change '\([^']*\)'.*/\1/p" "s/.*gtid_slave_pos '\([^']*\)'.*/\1/p"; do
     at=$(sed -n "$line" "$work/log" | tail -n 1)
@@ -158,11 +168,52 @@ copied() {
   echo "made:$ended" >&3
 }
 
-# Sends the changes after the GTID position $since from the binary logs of this server, up to the time $until.
+# Sends the changes after the GTID position $since from the binary logs of this server, up to the time $until. It stops at an offset:
+# with --stop-datetime, mariadb-binlog of 10.11.10 and 11.4.4 reads only its first file (MDEV-35528).
 replay() {
   find_logs
   find_last
-  send print_changes $logs
+  find_stop
+  echo "kubectl-mariadb: stops at $(ask "SELECT BINLOG_GTID_POS('${log##*/}', $stop)")"
+  send print_changes $replayed
+}
+
+# Sets replayed, the files up to log, and stop, the offset in log of the first transaction at or after $until, or of the end.
+find_stop() {
+  set -- $(ask 'SHOW MASTER STATUS')
+  newest=$1 stop=$2 replayed=''
+  logs=$(cat "$index") && [ -n "$stop" ] || fail "the end of its binary log cannot be read"
+  for log in $logs; do
+    [ -n "$replayed" ] || [ -z "$holds" ] || [ "$log" = "$holds" ] || continue
+    replayed="$replayed $log"
+    later=$(print_first_later "$log")
+    case $later in
+      ERROR*) fail "its binary logs cannot be read: $later" ;;
+      ?*) stop=${later%% *}; echo "kubectl-mariadb: next is ${later#* }"; return ;;
+    esac
+    [ "${log##*/}" != "$newest" ] || return 0
+  done
+  fail "its newest binary log, $newest, is not in its list"
+}
+
+# Prints the offset and the header of the first transaction in the file $1 that is not in the backup and not before $until. After the first
+# event of that time, mariadb-binlog also prints older ones.
+print_first_later() {
+  first_excluded=$(echo "${until#??}" | tr -d ' :-')
+  TZ=UTC "$tool" --no-defaults --start-datetime="$until" "$1" 2>&1 | grep -a -B 1 -e '^#[0-9]\{6\} .*	GTID [0-9]' -e '^ERROR: ' |
+    while read -r day time rest; do
+      case $day in
+        ERROR:) echo "$day $time $rest"; break ;;
+        '#') offset=$rest ;;
+        '#'[0-9]*)
+          gtid=${rest#*GTID } && gtid=${gtid%% *}
+          [ "${gtid%%-*}" != "${since%%-*}" ] || [ "${gtid##*-}" -gt "${since##*-}" ] || continue
+          [ ${#time} = 8 ] || time=0$time
+          minutes=${time#*:}
+          [ "${day#?}${time%%:*}${minutes%:*}${time##*:}" -lt "$first_excluded" ] || { echo "$offset $day $time $rest"; break; }
+          ;;
+      esac
+    done
 }
 
 # Sets logs, the files of the binary log, and tool, the program that reads them.
@@ -173,7 +224,8 @@ find_logs() {
   find_tool mariadb-binlog mysqlbinlog
   set -- $(ask 'SELECT @@datadir, @@log_bin_index')
   [ -n "$2" ] || fail "the server has no binary log"
-  cd "$1" && logs=$(cat "$2") || fail "the list of binary logs cannot be read"
+  index=$2
+  cd "$1" && logs=$(cat "$index") || fail "the list of binary logs cannot be read"
 }
 
 # Sets holds, the file with the transaction $since; empty if that file was purged.
@@ -199,6 +251,6 @@ find_last() {
 
 # The line of the last transaction goes to descriptor 5, too.
 print_changes() {
-  { TZ=UTC "$tool" --no-defaults --start-position="$since" --stop-datetime="$until" "$@"; echo "made:$?" >&3; } |
+  { TZ=UTC "$tool" --no-defaults --start-position="$since" --stop-position="$stop" "$@"; echo "made:$?" >&3; } |
     LC_ALL=C sed -e '/^#[0-9]\{6\} .*	GTID [0-9]/h' -e '${x;w /dev/stderr' -e 'x;}' 2>&5
 }

@@ -10,7 +10,7 @@ mark() {
 take() {
   cd "$folder" || fail "the volume cannot be read"
   [ ! -e "$file" ] || fail "the volume has a file $file already"
-  command -v socat >/dev/null 2>&1 || fail "the image has no socat"
+  require_socat
   # GNU tee exits on a full volume only with this option; others do not have it.
   exits=''
   tee --output-error=exit /dev/null </dev/null 2>/dev/null && exits=--output-error=exit

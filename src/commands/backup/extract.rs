@@ -142,18 +142,18 @@ async fn advanced(
     printer.progress(&format!(
         "applying the changes after {since} from the binary logs of {pod}, which reach from the backup until now"
     ));
-    let last = drill.replay(&site.api, seen, backup, until).await.map_err(|why| {
+    let replay = drill.replay(&site.api, seen, backup, until).await.map_err(|why| {
         failed(&why).hint("the changes since this backup cannot be applied: choose a newer one, or leave out --to-time")
     })?;
-    let Some(last) = last else {
-        printer.progress(&format!(
-            "there was no change between the backup and {until}"
-        ));
-        return Ok(since);
+
+    let applied = match &replay.last {
+        Some(last) => format!("the last change is {}, from {}", last.gtid, last.at),
+        None => format!("there was no change between the backup and {until}"),
     };
-    printer.progress(&format!(
-        "the last change is {}, from {}",
-        last.gtid, last.at
-    ));
-    Ok(last.gtid)
+    let remaining = match &replay.next {
+        Some(next) => format!("the next one is {}, from {}", next.gtid, next.at),
+        None => format!("the binary logs of {pod} contain no later one"),
+    };
+    printer.progress(&format!("{applied}; {remaining}"));
+    Ok(replay.last.map_or(since, |last| last.gtid))
 }

@@ -254,7 +254,8 @@ impl Rehearsal<'_> {
     }
 }
 
-/// A database that the backup should contain and does not, as one sentence. Clients may have created and dropped tables meanwhile.
+/// A database that the backup should contain and does not, as one sentence. Clients may have created and dropped tables meanwhile. What an
+/// earlier release has listed without tables may be a folder that is no database.
 fn missing(wanted: &Contents, there: &Contents) -> Option<String> {
     let is_there = |database: &&Database| {
         there
@@ -265,6 +266,6 @@ fn missing(wanted: &Contents, there: &Contents) -> Option<String> {
     wanted
         .databases
         .iter()
-        .find(|database| !is_there(database))
+        .find(|database| database.tables > 0 && !is_there(database))
         .map(|database| format!("the backup has no database {}", database.name))
 }

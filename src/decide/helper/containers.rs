@@ -6,7 +6,7 @@ use super::manifest::CONTAINER;
 use super::variables::list;
 
 /// Runs position recovery with the options of the StatefulSet. Repeats the checks of the data directory: it may have changed since.
-const RECOVER: &str = include_str!("recover.sh");
+const RECOVER: &str = concat!(include_str!("folders.sh"), include_str!("recover.sh"));
 
 /// A small container with the PVCs and the user of the database container.
 pub(super) fn small(

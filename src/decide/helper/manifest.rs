@@ -8,7 +8,7 @@ use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
 
 use super::containers::{recoverer, small};
-use super::variables::{for_paths, list, name_as};
+use super::variables::{for_paths, list, name_as, push};
 use super::{Helper, HelperKind, StateChange};
 
 /// The container of a helper pod that does the work.
@@ -372,6 +372,12 @@ impl Template<'_> {
     }
 
     fn job(&self, name: &str, kind: HelperKind, spec: &Value) -> Value {
+        let mut spec = spec.clone();
+        // A trial start must fail where the start of a member would.
+        if kind != HelperKind::Trial {
+            add_temporary_folder(&mut spec);
+        }
+
         // Labels and annotations that prevent the injection of a service mesh sidecar, with which the pod would never end.
         let labels = json!({
             HELPER_LABEL: kind.name(),
@@ -527,6 +533,22 @@ impl Template<'_> {
             })
             .collect()
     }
+}
+
+/// Mounts an empty volume at `/tmp` of the helper container, unless it has one. The container
+/// inherits `readOnlyRootFilesystem`, and InnoDB does not start without temporary files.
+fn add_temporary_folder(spec: &mut Value) {
+    const VOLUME: &str = "kubectl-mariadb-tmp";
+    let mounts = &mut spec["containers"][0]["volumeMounts"];
+    if list(mounts).any(|mount| matches!(mount["mountPath"].as_str(), Some("/tmp" | "/tmp/"))) {
+        return;
+    }
+
+    push(mounts, json!({"name": VOLUME, "mountPath": "/tmp"}));
+    push(
+        &mut spec["volumes"],
+        json!({"name": VOLUME, "emptyDir": {}}),
+    );
 }
 
 /// The name of the volume that holds the data directory.

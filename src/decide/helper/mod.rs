@@ -6,6 +6,7 @@ mod containers;
 mod host_name;
 mod manifest;
 mod plan;
+mod refusal;
 mod seeder;
 pub mod switch;
 #[cfg(test)]
@@ -27,6 +28,11 @@ pub use manifest::{CONTAINER, HELPER_LABEL, SET_LABEL, Template, selector};
 pub use plan::{HelperPlan, inspections, inspections_of, recoveries, taken, unread};
 pub use seeder::{Renewal, finished, listens_to, way_to};
 pub use trial::TrialResult;
+
+use refusal::refusal_in;
+
+/// Shell functions that tell databases from other folders, and find a chart's option file.
+pub const FOLDER_FUNCTIONS: &str = include_str!("folders.sh");
 
 /// What a helper pod is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -208,16 +214,8 @@ pub fn formed(log: &str) -> Result<(), String> {
     {
         return Ok(());
     }
-    let refused = log
-        .lines()
-        .rev()
-        .find_map(|line| line.split_once("kubectl-mariadb: refused: "));
-    Err(refused
-        .map_or(
-            "the log of the helper pod does not say that it was written",
-            |(_, why)| why.trim_end(),
-        )
-        .to_owned())
+    Err(refusal_in(log)
+        .unwrap_or_else(|| "the log of the helper pod does not say that it was written".to_owned()))
 }
 
 /// The Galera library that a tried image does not have, by the log of its pod.
@@ -233,12 +231,8 @@ pub fn missing_provider(log: &str) -> Option<&str> {
 /// It was refused, or the file has other contents; as one sentence.
 pub fn written(log: &str, change: &StateChange) -> Result<(), String> {
     const SAYS: &str = "kubectl-mariadb: grastate.dat: ";
-    if let Some((_, why)) = log
-        .lines()
-        .rev()
-        .find_map(|line| line.split_once("kubectl-mariadb: refused: "))
-    {
-        return Err(format!("it was refused: {}", why.trim_end()));
+    if let Some(why) = refusal_in(log) {
+        return Err(format!("it was refused: {why}"));
     }
     let Some((_, says)) = log.lines().rev().find_map(|line| line.split_once(SAYS)) else {
         return Err("it is unknown whether grastate.dat was written: the log of the helper pod does not say so".to_owned());

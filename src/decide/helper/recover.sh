@@ -9,11 +9,12 @@ for server in mariadbd mysqld /opt/bitnami/mariadb/sbin/mariadbd /opt/bitnami/ma
   command -v "$server" >/dev/null 2>&1 && break
 done
 command -v "$server" >/dev/null 2>&1 || refuse "the image has no mariadbd"
+option_file=$(print_bitnami_option_file)
 # Without Galera in its options, the server would start instead of recovering the position. Some StatefulSets set them only in a start script.
-case "$(my_print_defaults --mysqld 2>/dev/null) $*" in
+case "$(my_print_defaults ${option_file:+"--defaults-file=$option_file"} --mysqld 2>/dev/null) $*" in
 *wsrep[-_]provider=/*|*wsrep[-_]on=*) ;;
 *)
-  for provider in /usr/lib/galera /usr/lib/galera-4 /usr/lib64/galera-4 /usr/lib64/galera /usr/lib; do
+  for provider in /usr/lib/galera /usr/lib/galera-4 /usr/lib64/galera-4 /usr/lib64/galera /usr/lib /opt/bitnami/mariadb/lib; do
     [ -e "$provider/libgalera_smm.so" ] || continue
     set -- "$@" --wsrep-on=ON "--wsrep-provider=$provider/libgalera_smm.so" --binlog-format=ROW
     break
@@ -23,7 +24,7 @@ esac
 # Recovery joins no cluster, but the server requires an address, which some StatefulSets set only in a start script. An empty one would
 # bootstrap a cluster; at this one there is no member.
 set -- "$@" "--datadir=$datadir" --wsrep-recover --wsrep-cluster-address=gcomm://127.0.0.1 --skip-log-error
-[ ! -e /opt/bitnami/mariadb/conf/my.cnf ] || set -- --defaults-file=/opt/bitnami/mariadb/conf/my.cnf "$@"
+[ -z "$option_file" ] || set -- "--defaults-file=$option_file" "$@"
 [ "$(id -u)" != 0 ] || set -- "$@" --user=mysql
 "$server" "$@" 2>&1
 echo "kubectl-mariadb: exit $?"

@@ -1,5 +1,5 @@
 # Receives a copy of another server's data. `new`: to an empty volume. `copy`: beside the old data, on which a server may still run.
-# `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy.
+# `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy. After folders.sh.
 datadir=$1 task=$2 listen=$3 mark=$4 donor=$5
 seed=$datadir/.kubectl-mariadb-seed moving=$datadir/.kubectl-mariadb-moving seeded=$datadir/.kubectl-mariadb-seeded
 # This file names the operation whose copy is complete.
@@ -51,20 +51,30 @@ take() {
   [ "$(id -u)" != 0 ] || chown -R mysql:mysql "$seed" || refuse "the owner of the copy cannot be changed"
   sync
 }
+# Moves a file or a folder of the copy to the data directory, where a foreign folder may have the same name.
+move_in() {
+  existing=$datadir/${1##*/}
+  if [ -d "$existing" ]; then
+    is_database_folder "$1" || return 0
+    rmdir "$existing" 2>/dev/null || { find "$1" -mindepth 1 -maxdepth 1 -exec mv -t "$existing" {} +; return; }
+  fi
+  mv "$1" "$datadir/"
+}
 place() {
   # The mysql schema is moved last: without it, no server takes an incomplete copy for a database.
   for file in "$seed"/* "$seed"/.[!.]*; do
     [ -e "$file" ] && [ "$file" != "$seed/mysql" ] || continue
-    mv "$file" "$datadir/" || refuse "${file##*/} cannot be moved to the data directory"
+    move_in "$file" || refuse "${file##*/} cannot be moved to the data directory"
   done
-  [ ! -e "$seed/mysql" ] || mv "$seed/mysql" "$datadir/" || refuse "mysql cannot be moved to the data directory"
+  [ ! -e "$seed/mysql" ] || move_in "$seed/mysql" || refuse "mysql cannot be moved to the data directory"
   printf '%s\n' "$mark" >"$seeded" && rm -rf "$seed" "$moving" "$copied" && sync || refuse "$datadir cannot be written"
   say finished
 }
-# All files in the data directory except those of this script.
+# The files, databases and folders with logs in the data directory. Not the files of this script, and no foreign folders.
 others() {
   for file in "$datadir"/* "$datadir"/.[!.]*; do
-    case $file in "$datadir/lost+found"|"$seed"|"$moving"|"$copied") continue ;; esac
+    case $file in "$seed"|"$moving"|"$copied") continue ;; esac
+    ! is_foreign_folder "$file" || ls "$file"/*.index >/dev/null 2>&1 || continue
     [ ! -e "$file" ] || "$@" "$file" || return
   done
 }

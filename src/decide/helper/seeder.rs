@@ -5,10 +5,11 @@ use serde_json::json;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
+use super::refusal::refusal_in;
 use super::{Helper, HelperKind, Template};
 
 /// Takes the copy, prepares it, and moves it into place when it is complete.
-const SEED: &str = include_str!("seed.sh");
+const SEED: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
 
 /// The port of state transfers of Galera: network policies for such transfers allow it already.
 const PORT: u16 = 4444;
@@ -135,12 +136,8 @@ pub fn way_to(ip: &str) -> String {
 /// # Errors
 /// It is not, or that is unknown; as one sentence.
 pub fn finished(log: &str) -> Result<(), String> {
-    if let Some((_, why)) = log
-        .lines()
-        .rev()
-        .find_map(|line| line.split_once("kubectl-mariadb: refused: "))
-    {
-        return Err(why.trim_end().to_owned());
+    if let Some(why) = refusal_in(log) {
+        return Err(why);
     }
     if log
         .lines()

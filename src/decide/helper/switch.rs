@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 
 use crate::model::kubernetes::{Owner, StatefulSet};
 
+use super::variables::push;
+
 /// The option that the server gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerOption {
@@ -153,14 +155,6 @@ fn set_variable(container: &mut Value, name: &str, value: &str) {
         variables.retain(|variable| variable["name"] != name);
     }
     push(&mut container["env"], json!({"name": name, "value": value}));
-}
-
-/// Adds to a list, which may be missing.
-fn push(list: &mut Value, item: Value) {
-    match list.as_array_mut() {
-        Some(items) => items.push(item),
-        None => *list = json!([item]),
-    }
 }
 
 /// Whether the option has reached the server, by the log of a trial start.

@@ -200,6 +200,7 @@ impl Shared {
         }
         exec.stdout(
             "kubectl-mariadb: backup ends with #260102  3:00:00 server id 100  end_log_pos 9 \tGTID 0-100-7 trans\n\
+             kubectl-mariadb: stops at 0-100-9\n\
              #260102  3:59:01 server id 100  end_log_pos 99 \tGTID 0-100-9 trans\n\
              kubectl-mariadb: compression gzip\nkubectl-mariadb: sent 9\nkubectl-mariadb: done\n",
         )

@@ -74,7 +74,8 @@ fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
         assert!(spec["containers"][0][field].is_null(), "{field}");
     }
     assert_eq!(spec["automountServiceAccountToken"], false);
-    let volumes = spec["volumes"].as_array().unwrap();
+    let (temporary, volumes) = spec["volumes"].as_array().unwrap().split_last().unwrap();
+    assert_eq!(temporary["emptyDir"], json!({}));
     assert_eq!(volumes.len(), 2, "claims only: {volumes:?}");
     assert!(
         volumes
@@ -82,7 +83,15 @@ fn an_inspector_can_write_nothing_and_is_taken_for_nothing() {
             .all(|volume| volume["persistentVolumeClaim"]["readOnly"] == true),
         "{volumes:?}"
     );
-    let mounts = spec["containers"][0]["volumeMounts"].as_array().unwrap();
+    let (tmp, mounts) = spec["containers"][0]["volumeMounts"]
+        .as_array()
+        .unwrap()
+        .split_last()
+        .unwrap();
+    assert_eq!(
+        *tmp,
+        json!({"name": temporary["name"], "mountPath": "/tmp"})
+    );
     assert!(
         mounts.iter().all(|mount| mount["readOnly"] == true),
         "{mounts:?}"
@@ -551,7 +560,8 @@ fn a_writer_reaches_the_data_directory_and_nothing_else() {
             spec["volumes"].as_array().unwrap().len(),
             &spec["initContainers"]
         ),
-        (1, &json!([]))
+        (2, &json!([])),
+        "the data and /tmp"
     );
     assert_eq!(spec["containers"][0]["volumeMounts"][0]["subPath"], "mysql");
     assert!(

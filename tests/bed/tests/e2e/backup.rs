@@ -172,7 +172,17 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
         ],
         0,
     )?;
-    std::thread::sleep(Duration::from_secs(1));
+    // The changes to apply are in several files, and the server has begun another one after them.
+    let rotate_logs = || {
+        cluster
+            .shape
+            .ordinals()
+            .try_for_each(|ordinal| cluster.sql(ordinal, "FLUSH LOCAL BINARY LOGS").map(drop))
+    };
+    for _ in 0..2 {
+        rotate_logs()?;
+        std::thread::sleep(Duration::from_millis(500));
+    }
     let written = writers.stop()?;
     let at = jiff::Timestamp::now().strftime("%FT%TZ").to_string();
     std::thread::sleep(Duration::from_secs(2));
@@ -181,6 +191,7 @@ pub fn to_a_second(stage: &Stage) -> Result<()> {
     } else {
         0
     };
+    rotate_logs()?;
     cluster.sql(primary, &format!("DROP TABLE {DATABASE}.w0"))?;
 
     ensure!(says(
@@ -634,4 +645,41 @@ fn acknowledged(log: &str) -> Acknowledged {
         }
     }
     Acknowledged(rows)
+}
+
+/// In an image without `socat`, local backups of both methods are restored as SQL. What requires
+/// that program ends before anything has changed, and names what works.
+pub fn without_socat(stage: &Stage) -> Result<()> {
+    let written = writing(stage)?.0.stop()?.acknowledged;
+    for method in ["logical", "physical"] {
+        done(
+            stage,
+            &[
+                "backup", "create", "db", "--method", method, "--to", method, PATIENT,
+            ],
+            0,
+        )?;
+        stage.cluster.sql(0, &format!("DROP TABLE {DATABASE}.w0"))?;
+        done(
+            stage,
+            &["restore", "db", "--from", method, "--yes", PATIENT],
+            0,
+        )?;
+        oracle::check(&stage.cluster, &written)?;
+    }
+
+    let failed = done(
+        stage,
+        &[
+            "restore", "db", "--method", "physical", "--from", "physical", "--yes", PATIENT,
+        ],
+        1,
+    )?;
+    ensure!(
+        failed.stderr.contains("socat") && failed.stderr.contains("local"),
+        "{}",
+        told(&failed)
+    );
+    oracle::check(&stage.cluster, &written)?;
+    stage.status(&Expected::default()).map(drop)
 }

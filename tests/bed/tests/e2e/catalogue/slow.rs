@@ -16,7 +16,7 @@ use crate::recover;
 use crate::replica;
 use crate::scale;
 use crate::status::{galera, nodes, operator, outage};
-use crate::{backup, backup_faults, contents, restore};
+use crate::{backup, backup_faults, contents, folders, released, restore};
 use crate::{steering, switchover, switchover_habits, upgrade, verify, volumes};
 
 /// All but the states of [`states`]; each fault on `one` version, or on the `other`.
@@ -461,6 +461,27 @@ fn restores(one: Version, other: Version) -> Vec<Group> {
         group(Shape::operator(Kind::Galera, other), &[snapshot, destroyed]),
         group(Shape::operator(Kind::Replication, one), &[snapshot, files]),
         group(Shape::bitnami(other), &[snapshot, destroyed]),
+        group(
+            Shape::new(Kind::Replication, one),
+            &[(
+                "folders::are_left_alone::replication",
+                SPOILS,
+                folders::are_left_alone,
+            )],
+        ),
+        group(
+            Shape::new(Kind::Single, other),
+            &[(
+                "folders::are_left_alone::single",
+                SPOILS,
+                folders::are_left_alone,
+            )],
+        ),
+        // The series of the backups.
+        group(
+            Shape::new(Kind::Single, Version::V11_8),
+            &[("released::files", SPOILS, released::files)],
+        ),
     ];
     let receiver = group(
         Shape::new(Kind::Single, other),

@@ -16,7 +16,7 @@ use crate::status::{self, galera, nodes, operator, replication, single};
 use crate::switchover;
 use crate::upgrade;
 use crate::verify;
-use crate::{backup, contents, restore};
+use crate::{backup, contents, released, restore};
 
 /// The longest groups come first, so that the others run beside them.
 pub(super) fn groups() -> Vec<Group> {
@@ -125,6 +125,17 @@ pub(super) fn groups() -> Vec<Group> {
                 ("restore::snapshot::single", KEEPS, restore::snapshot),
                 ("status::volume_full", SPOILS, single::volume_full),
             ],
+        ),
+        group(
+            Shape::bitnami_single(V11_8),
+            &[
+                ("status::healthy", KEEPS, status::healthy),
+                ("backup::without_socat", SPOILS, backup::without_socat),
+            ],
+        ),
+        group(
+            Shape::new(Kind::Single, V11_8),
+            &[("released::dumps", SPOILS, released::dumps)],
         ),
     ];
     groups.extend(habit_groups(&[Habit::Sidecar], V11_8));

@@ -1,0 +1,171 @@
+//! The databases of a server. It reports every folder of its data directory as a schema, also
+//! those that are no databases, such as `lost+found`.
+
+use std::time::Duration;
+
+use crate::api::writes::Denied;
+use crate::api::{Api, PodRef};
+use crate::carry_out::in_pod;
+use crate::carry_out::server::Connection;
+use crate::decide::helper::FOLDER_FUNCTIONS;
+use crate::model::backup::{Database, is_database_name, is_own};
+
+/// Name, number of tables without views, and size of every schema.
+const SCHEMAS: &str = "SELECT s.SCHEMA_NAME, COUNT(t.TABLE_NAME), COALESCE(SUM(t.DATA_LENGTH), 0) FROM information_schema.SCHEMATA s LEFT JOIN \
+                       information_schema.TABLES t ON t.TABLE_SCHEMA = s.SCHEMA_NAME AND t.TABLE_TYPE <> 'VIEW' \
+                       GROUP BY s.SCHEMA_NAME ORDER BY s.SCHEMA_NAME";
+
+/// The schemas that contain objects which have no files of their own.
+const SCHEMAS_WITH_PROGRAMS: &str = "SELECT ROUTINE_SCHEMA FROM information_schema.ROUTINES \
+                                     UNION SELECT EVENT_SCHEMA FROM information_schema.EVENTS";
+
+const PRINT_FOREIGN_FOLDERS: &str = r#"for folder in "$datadir"/*; do
+  ! is_foreign_folder "$folder" || printf '%s\n' "${folder##*/}"
+done
+echo "$done""#;
+
+const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// What a server reports as its schemas.
+pub(super) struct Schemas {
+    pub databases: Vec<Database>,
+    /// Folders that are no databases, although their names could be those of one. `DROP DATABASE`
+    /// would delete some of their files, and then fail.
+    pub foreign_folders: Vec<String>,
+}
+
+impl Schemas {
+    pub(super) async fn read(
+        api: &Api,
+        pod: &PodRef,
+        connection: &mut Connection,
+    ) -> Result<Self, Denied> {
+        let rows = connection.tell(SCHEMAS).await?;
+        let schemas: Option<Vec<Database>> = rows.into_iter().map(parse_schema).collect();
+        let mut databases = schemas
+            .ok_or_else(|| Denied::Lost("the list of databases is not readable".to_owned()))?;
+        databases.retain(|database| is_database_name(&database.name));
+
+        let mut foreign_folders: Vec<String> = databases
+            .iter()
+            .filter(|database| database.tables == 0 && !is_own(&database.name))
+            .map(|database| database.name.clone())
+            .collect();
+        if !foreign_folders.is_empty() {
+            let listing = list_foreign_folders(api, pod, connection).await?;
+            foreign_folders.retain(|name| listing.lines().any(|folder| folder == name));
+        }
+        if !foreign_folders.is_empty() {
+            let with_programs = connection.tell(SCHEMAS_WITH_PROGRAMS).await?.concat();
+            foreign_folders
+                .retain(|name| !with_programs.iter().flatten().any(|schema| schema == name));
+        }
+
+        databases.retain(|database| !foreign_folders.contains(&database.name));
+        Ok(Self {
+            databases,
+            foreign_folders,
+        })
+    }
+
+    /// Whether the server reports a schema of this name.
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.databases.iter().any(|database| database.name == name)
+            || self.foreign_folders.iter().any(|folder| folder == name)
+    }
+}
+
+fn parse_schema(row: Vec<Option<String>>) -> Option<Database> {
+    let mut fields = row.into_iter().flatten();
+    Some(Database {
+        name: fields.next()?,
+        tables: fields.next()?.parse().ok()?,
+        data_bytes: Some(fields.next()?.parse().ok()?),
+    })
+}
+
+/// The names of the folders in the data directory that are no databases, one per line.
+async fn list_foreign_folders(
+    api: &Api,
+    pod: &PodRef,
+    connection: &mut Connection,
+) -> Result<String, Denied> {
+    let datadir = connection
+        .tell("SELECT @@datadir")
+        .await?
+        .concat()
+        .pop()
+        .flatten();
+    let datadir = datadir
+        .ok_or_else(|| Denied::Lost("the server does not report its data directory".to_owned()))?;
+
+    let script = in_pod::plain_script(
+        &[("datadir", &datadir)],
+        &[FOLDER_FUNCTIONS],
+        PRINT_FOREIGN_FOLDERS,
+    );
+    let listing = in_pod::run(api, pod, script.as_bytes(), LISTING_TIMEOUT)
+        .await
+        .map_err(|broken| broken.denied(&format!("listing {datadir} in {}", pod.name)))?;
+    Ok(String::from_utf8_lossy(&listing).into_owned())
+}
+
+/// A `sed -E` program that removes from a dump what it says about folders that are no databases:
+/// all about those with an invalid name, and `DROP DATABASE` of `foreign_folders`. Dumps with
+/// `--all-databases` contain such statements, as do those of earlier releases.
+pub(super) fn foreign_folder_filter(foreign_folders: &[String]) -> String {
+    const DROP: &str = r"\/\*!40000 DROP DATABASE IF EXISTS";
+    let is_plain = |name: &&String| {
+        name.chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+    };
+    let drops: String = foreign_folders
+        .iter()
+        .filter(is_plain)
+        .map(|name| format!("/^{DROP} `{name}`/d\n"))
+        .collect();
+
+    // The hold space has the last statement that named a database.
+    format!("{drops}/^({DROP}|CREATE DATABASE[^`]*|USE) `/h\nx\n/^[^`]*`#mysql50#/{{x;d;}}\nx")
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::io::Write as _;
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn a_dump_loses_only_what_it_says_about_foreign_folders() {
+        let section = |name: &str| {
+            format!(
+                "/*!40000 DROP DATABASE IF EXISTS `{name}`*/;\nCREATE DATABASE /*!32312 IF NOT EXISTS*/ `{name}`;\nUSE `{name}`;\n\
+                 INSERT INTO `t` VALUES ('USE `#mysql50#a`');\n"
+            )
+        };
+        let dump = ["#mysql50#lost+found", "certs", "#mysql50#shop.bak", "shop"]
+            .map(section)
+            .concat();
+
+        let mut sed = Command::new("sed")
+            .args(["-E", &foreign_folder_filter(&["certs".to_owned()])])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        sed.stdin
+            .take()
+            .unwrap()
+            .write_all(format!("SET NAMES utf8mb4;\n{dump}").as_bytes())
+            .unwrap();
+        let filtered = String::from_utf8(sed.wait_with_output().unwrap().stdout).unwrap();
+
+        let certs = section("certs");
+        let (_drop, certs) = certs.split_once('\n').unwrap();
+        assert_eq!(
+            filtered,
+            format!("SET NAMES utf8mb4;\n{certs}{}", section("shop"))
+        );
+    }
+}

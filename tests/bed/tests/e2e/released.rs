@@ -1,0 +1,61 @@
+//! The backups that release e6c7f58 has made: every later release verifies and restores them.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+
+use crate::operations::done;
+use crate::stage::{SOON, Stage};
+use crate::upgrade::PATIENT;
+
+/// The dumps, one of them with `lost+found` as a database, and a physical backup as SQL.
+pub fn dumps(stage: &Stage) -> Result<()> {
+    for fixture in [
+        "local/logical.sql",
+        "local/lost-found",
+        "pvc/logical",
+        "s3/logical",
+        "s3/physical",
+    ] {
+        restore_fixture(stage, fixture, "logical")?;
+    }
+    Ok(())
+}
+
+/// The physical backups, and the archive of a data directory that a restore has replaced.
+pub fn files(stage: &Stage) -> Result<()> {
+    for fixture in ["local/physical.xb", "pvc/physical", "pvc/data"] {
+        restore_fixture(stage, fixture, "physical")?;
+    }
+    Ok(())
+}
+
+fn restore_fixture(stage: &Stage, fixture: &str, method: &str) -> Result<()> {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures/backups-e6c7f58");
+    let copy = fixture.replace('/', "-");
+    for extension in ["", ".json"] {
+        fs::copy(
+            fixtures.join(format!("{fixture}{extension}")),
+            stage.folder.join(format!("{copy}{extension}")),
+        )?;
+    }
+
+    let cluster = &stage.cluster;
+    cluster.sql(0, "DROP DATABASE IF EXISTS shop")?;
+    done(
+        stage,
+        &[
+            "restore", "db", "--method", method, "--from", &copy, "--yes", PATIENT,
+        ],
+        0,
+    )?;
+    cluster.wait_healthy(SOON)?;
+
+    let rows = cluster.sql(
+        0,
+        "SELECT GROUP_CONCAT(id, ' ', name ORDER BY id) FROM shop.customers",
+    )?;
+    ensure!(rows == "1 Ana,2 Zoë", "{fixture}: {rows}");
+    Ok(())
+}
