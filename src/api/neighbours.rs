@@ -303,6 +303,8 @@ mod tests {
         let role = |container| workload_with(&container, false).map(|workload| workload.role);
         let arbitrator = json!({"command": ["/usr/bin/garbd", "--group=shop"]});
         assert_eq!(role(arbitrator), Some(WorkloadRole::Arbitrator));
-        assert_eq!(role(json!({"name": "garbage-collector"})), None);
+        for name in ["garbage-collector", "mongodb-arbiter"] {
+            assert_eq!(role(json!({"name": name})), None);
+        }
     }
 }

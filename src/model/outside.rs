@@ -148,7 +148,7 @@ enum HostOwner {
 #[must_use]
 pub fn mentions_arbitrator(text: &str) -> bool {
     let mut words = text.split(|c: char| !c.is_ascii_alphabetic());
-    words.any(|word| ["garb", "garbd", "arbitrator", "arbiter"].contains(&word))
+    words.any(|word| ["garb", "garbd", "arbitrator"].contains(&word))
 }
 
 impl Neighbours {
