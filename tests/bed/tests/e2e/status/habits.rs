@@ -78,6 +78,9 @@ fn prove(stage: &Stage, habit: Habit) -> Result<()> {
                 .context("TCP without TLS is let in")?;
             (format!("{refused:#}"), "3159")
         }
+        Habit::SecondSet | Habit::InitNeedsMember | Habit::ShortLiveness => {
+            anyhow::bail!("{} has trials of its own", habit.name())
+        }
     };
     let holds = if habit == Habit::TlsRequired {
         is.contains(wanted)
