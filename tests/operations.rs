@@ -16,6 +16,7 @@ mod habits;
 mod hold;
 mod init_containers;
 mod left;
+mod left_behind;
 mod operated;
 mod operator;
 mod outside;

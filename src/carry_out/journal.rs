@@ -263,6 +263,7 @@ impl<'a> Held<'a> {
             "current": part(journal.current.is_some(), current)?,
             "stopped": part(journal.stopped.is_some(), serde_json::to_string(&journal.stopped))?,
             "history": part(!journal.history.is_empty(), serde_json::to_string(&journal.history))?,
+            "primary": journal.primary.map(|ordinal| ordinal.0.to_string()),
         });
         match &self.version {
             Some(version) => {
@@ -453,6 +454,8 @@ pub fn parse(map: &Value) -> Result<Journal, String> {
         current: part(data, current)?.map(operation).transpose()?,
         stopped: part(data, stopped)?,
         history: part(data, history)?.unwrap_or_default(),
+        // Only one piece of evidence among others: if it is damaged, no command has to fail.
+        primary: part(data, "primary").unwrap_or_default(),
     })
 }
 

@@ -3,30 +3,54 @@
 use crate::model::fact::Why;
 use crate::model::gtid::Errant;
 use crate::model::names::Ordinal;
-use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{Primary, PrimaryEvidence, Topology};
 
 use super::operation::formation::server;
 
-/// The primary that a server is compared with. After a failover, replicas may still follow the old one, or there are none: then it is the
-/// only other server that is writable and has no source.
+/// The primary that a server is compared with. `None`: it is that server itself, or is not certain.
 #[must_use]
 pub fn primary_for(seen: &Snapshot, ordinal: Ordinal) -> Option<Ordinal> {
-    let leads = |own: &Server| !own.read_only && own.channels.is_empty() && own.galera.is_none();
-    let mut writable = seen
-        .members
-        .keys()
-        .filter(|other| **other != ordinal && server(seen, **other).is_some_and(leads));
-    match Topology::of(seen) {
-        Topology::Replication {
-            primary: Primary::Pod(primary),
-        } if primary != ordinal => Some(primary),
-        _ => writable
-            .next()
-            .filter(|_| writable.next().is_none())
-            .copied(),
+    primary_of_set(seen).filter(|primary| *primary != ordinal)
+}
+
+/// The primary, also if no server that responds has a source: its only replica may be the server
+/// that is to be rebuilt.
+#[must_use]
+pub fn primary_of_set(seen: &Snapshot) -> Option<Ordinal> {
+    let primary = match Topology::of(seen) {
+        Topology::Replication { primary } => primary,
+        Topology::Independent | Topology::Unknown { .. } => PrimaryEvidence::of(seen).primary(),
+        Topology::Galera | Topology::Single => return None,
+    };
+    match primary {
+        Primary::Pod(primary) => Some(primary),
+        Primary::Outside { .. } | Primary::Several(_) | Primary::Unclear => None,
     }
+}
+
+/// The transactions that `status` reports as only on this server. `None`: it or the primary does
+/// not respond.
+///
+/// The servers are not queried at the same moment, so a replica may already have what the primary
+/// wrote or received after its own response. A server with a second source has the transactions
+/// of that source. Neither counts.
+#[must_use]
+pub fn missing_on_primary(
+    seen: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Option<Vec<Errant>> {
+    let (own, source) = (server(seen, ordinal)?, server(seen, primary)?);
+    let has_one_source = source.channels.is_empty() && own.channels.len() < 2;
+    let is_written_here = |errant: &Errant| {
+        let mut servers = seen.members.keys().filter_map(|other| server(seen, *other));
+        servers.any(|server| server.server_id == errant.server)
+    };
+
+    let mut missing = own.errant(source);
+    missing.retain(|errant| has_one_source || is_written_here(errant));
+    Some(missing)
 }
 
 /// The transactions that a server has and `primary` lacks.

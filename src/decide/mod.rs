@@ -1,6 +1,7 @@
 //! What it means and what to do. Pure, like `model/`.
 
 pub mod can_stop;
+pub mod disputed_primary;
 pub mod dump;
 pub mod election;
 pub mod errant;

@@ -45,4 +45,5 @@ pub mod undertaking;
 pub mod unmade;
 pub mod version;
 pub mod volumes;
+pub mod writer_service;
 pub mod wsrep;

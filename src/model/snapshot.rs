@@ -57,6 +57,9 @@ pub struct Objects {
     /// What this program has begun on this cluster.
     #[serde(default = "not_asked", skip_serializing_if = "is_not_asked")]
     pub undertaking: Fact<Undertaking>,
+    /// The server that this program promoted last. `None`: the journal names none, or was not read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recorded_primary: Option<Ordinal>,
 }
 
 const fn not_asked() -> Fact<Undertaking> {

@@ -1,4 +1,6 @@
-//! The kind of cluster, as the servers report it. Labels and Services only show what was intended.
+//! The kind of cluster, as the servers report it, and its primary.
+
+mod evidence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +10,12 @@ use super::disk::StateFile;
 use super::fact::{Fact, Why};
 use super::names::Ordinal;
 use super::operator::ClusterMode;
+use super::replica::Channel;
 use super::server::Server;
 use super::snapshot::{Member, Snapshot};
 use super::source::{Source, source_of};
+
+pub use evidence::{PrimaryEvidence, needs_recorded_primary};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -29,15 +34,15 @@ pub enum Topology {
     },
 }
 
-/// The server at the end of the replication chains.
+/// The primary of a replicating cluster, as [`PrimaryEvidence`] decides.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Primary {
-    /// The chain of sources of every replica ends in this pod, which may not respond itself.
+    /// This pod, which may not respond itself. Some replicas may still have another source.
     Pod(Ordinal),
-    /// They end outside of this StatefulSet.
+    /// The replication chains end outside of this StatefulSet.
     Outside { host: String, port: u16 },
-    /// They end in different servers; or, as the last of a chain, they replicate from each other.
+    /// The evidence disagrees, or these servers replicate from each other.
     Several(BTreeSet<Ordinal>),
     /// A source may be a server that does not respond.
     Unclear,
@@ -56,12 +61,16 @@ impl Topology {
             .copied()
             .collect();
         let dumps = |server: &&Server| server.replicas_connected > 0;
+        // After a failover, no server that responds may have a source.
+        let was_promoted = seen.objects.recorded_primary.is_some() && needs_recorded_primary(seen);
 
         if answers.values().any(|server| server.galera.is_some()) {
             Self::Galera
-        } else if answers.values().any(|server| !server.channels.is_empty()) {
+        } else if answers.values().any(|server| !server.channels.is_empty())
+            || (was_promoted && !PrimaryEvidence::of(seen).candidates().is_empty())
+        {
             Self::Replication {
-                primary: primary(seen, &answers),
+                primary: PrimaryEvidence::of(seen).primary(),
             }
         } else if unresponsive
             .iter()
@@ -69,12 +78,8 @@ impl Topology {
         {
             Self::Galera
         } else if (!unresponsive.is_empty() || answers.len() == 1) && answers.values().any(dumps) {
-            let primaries = answers
-                .iter()
-                .filter(|(_, server)| dumps(server))
-                .map(|(ordinal, _)| *ordinal);
             Self::Replication {
-                primary: one_or_several(primaries.collect()),
+                primary: PrimaryEvidence::of(seen).primary(),
             }
         } else if answers.is_empty() && !unresponsive.is_empty() && is_meant_for_galera(seen) {
             Self::Galera
@@ -141,24 +146,31 @@ fn was_galera(member: &Member) -> bool {
         .is_ok_and(|disk| disk.grastate != StateFile::Absent)
 }
 
-fn primary(seen: &Snapshot, answers: &BTreeMap<Ordinal, &Server>) -> Primary {
-    let sources: BTreeMap<Ordinal, Vec<Source>> = answers
-        .iter()
+/// Whether every replica that responds replicates from `primary`, directly or through others.
+#[must_use]
+pub fn all_chains_end_in(seen: &Snapshot, primary: Ordinal) -> bool {
+    let ends = chain_ends(seen, |_| true);
+    ends.is_empty() || primary_by_channels(&ends) == Primary::Pod(primary)
+}
+
+/// Where the replication chains end, by the channels that `counts` accepts.
+fn chain_ends(seen: &Snapshot, counts: impl Fn(&Channel) -> bool) -> BTreeSet<Source> {
+    let sources: BTreeMap<Ordinal, Vec<Source>> = answers(seen)
+        .into_iter()
         .map(|(ordinal, server)| {
-            (
-                *ordinal,
-                server
-                    .channels
-                    .iter()
-                    .map(|channel| source_of(seen, *ordinal, channel))
-                    .collect(),
-            )
+            let channels = server.channels.iter().filter(|channel| counts(channel));
+            let sources = channels.map(|channel| source_of(seen, ordinal, channel));
+            (ordinal, sources.collect())
         })
         .collect();
-    let ends: BTreeSet<Source> = sources
+
+    sources
         .keys()
         .flat_map(|ordinal| ends(*ordinal, &sources))
-        .collect();
+        .collect()
+}
+
+fn primary_by_channels(ends: &BTreeSet<Source>) -> Primary {
     if ends.contains(&Source::Unclear) {
         return Primary::Unclear;
     }

@@ -46,6 +46,7 @@ pub fn snapshot(set: StatefulSet, pods: Vec<Pod>, taken: Timestamp) -> Snapshot 
             events: Fact::Unknown(Why::NotAsked),
             manager: Manager::of(&set, Fact::Unknown(Why::NotAsked)),
             undertaking: Fact::Unknown(Why::NotAsked),
+            recorded_primary: None,
             stateful_set: set,
         },
         members,

@@ -9,6 +9,7 @@ use super::depth::within;
 use crate::api::Api;
 use crate::api::objects::{Scope, list_journals};
 use crate::model::fact::{Fact, Why};
+use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::undertaking::Undertaking;
 
@@ -22,21 +23,32 @@ impl Journals {
 
     /// Adds the journal of its StatefulSet to a snapshot. Of an older StatefulSet of the same name, only the last backup is still true.
     pub fn share(&self, snapshot: &mut Snapshot) {
-        let set = &snapshot.objects.stateful_set;
-        let has_its_name = |map: &&Value| {
-            map["metadata"]["namespace"] == set.namespace.as_str()
-                && map["metadata"]["labels"]["kubectl-mariadb/set"] == set.name.as_str()
-        };
+        snapshot.objects.recorded_primary = self.recorded_primary(snapshot);
+        let set_uid = snapshot.objects.stateful_set.uid.as_str();
         snapshot.objects.undertaking = match &self.0 {
-            Fact::Known(maps) => {
-                let map = maps.iter().find(has_its_name);
-                map.map_or(Ok(Undertaking::default()), |map| {
-                    read(map, map["data"]["setUid"] == set.uid.as_str())
+            Fact::Known(_) => self
+                .journal_of(snapshot)
+                .map_or(Ok(Undertaking::default()), |map| {
+                    read(map, map["data"]["setUid"] == set_uid)
                 })
-                .into()
-            }
+                .into(),
             Fact::Unknown(why) => Fact::Unknown(why.clone()),
         };
+    }
+
+    /// The server that was promoted last in the StatefulSet of a snapshot.
+    pub fn recorded_primary(&self, snapshot: &Snapshot) -> Option<Ordinal> {
+        let map = self.journal_of(snapshot)?;
+        let is_of_this_set = map["data"]["setUid"] == snapshot.objects.stateful_set.uid.as_str();
+        part(map, "primary").ok()?.filter(|_| is_of_this_set)
+    }
+
+    fn journal_of(&self, snapshot: &Snapshot) -> Option<&Value> {
+        let set = &snapshot.objects.stateful_set;
+        self.0.known().ok()?.iter().find(|map| {
+            map["metadata"]["namespace"] == set.namespace.as_str()
+                && map["metadata"]["labels"]["kubectl-mariadb/set"] == set.name.as_str()
+        })
     }
 }
 

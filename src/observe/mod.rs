@@ -35,6 +35,7 @@ use crate::model::manager::Manager;
 use crate::model::names::Target;
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
+use crate::model::topology::needs_recorded_primary;
 use crate::model::unmade::Unmade;
 
 pub use binary_logs::{binary_logs, every_binary_log};
@@ -123,19 +124,29 @@ pub fn is_of_kind(name: &TargetName, seen: &Snapshot) -> Result<(), Failure> {
 /// # Errors
 /// The StatefulSet or its pods cannot be read. Everything else that cannot be read is an unknown fact.
 pub async fn cluster(api: &Api, target: &Target, depth: Depth) -> Result<Snapshot, Failure> {
+    let mut seen = without_journal(api, target, depth).await?;
+    if needs_recorded_primary(&seen) {
+        let scope = Scope::Namespace(&target.namespace);
+        let journals = Box::pin(Journals::list(api, scope, depth.pod_timeout)).await;
+        seen.objects.recorded_primary = journals.recorded_primary(&seen);
+    }
+    Ok(seen)
+}
+
+async fn without_journal(api: &Api, target: &Target, depth: Depth) -> Result<Snapshot, Failure> {
     match Box::pin(observe_one(api, target, depth)).await? {
         Found::Cluster(seen) => Ok(*seen),
         Found::Unmade(unmade) => Err(unmade::no_cluster(&unmade)),
     }
 }
 
-/// The same with its journal.
+/// One cluster with its journal.
 ///
 /// # Errors
 /// Those of [`cluster`].
 pub async fn with_journal(api: &Api, target: &Target, depth: Depth) -> Result<Snapshot, Failure> {
     let journals = Journals::list(api, Scope::Namespace(&target.namespace), depth.pod_timeout);
-    let (seen, journals) = join(cluster(api, target, depth), journals).await;
+    let (seen, journals) = join(without_journal(api, target, depth), journals).await;
     let mut seen = seen?;
     journals.share(&mut seen);
     Ok(seen)

@@ -300,6 +300,9 @@ pub(super) fn begin(journal: &mut Journal, step: &Step, at: Timestamp) {
     if let Some(operation) = &mut journal.current {
         operation.begin(step, at);
     }
+    if let Action::Promote { ordinal, .. } = step.act {
+        journal.primary = Some(ordinal);
+    }
 }
 
 /// Releases the operation, so that any client can resume it at once.

@@ -8,6 +8,9 @@ use crate::model::topology::Primary;
 
 use super::{Case, Leave, Standing, StopDecision, StopReason, standing};
 
+const MAY_BE_PRIMARY: &str =
+    "it accepts writes and replicates from no other server: it may be a primary itself";
+
 pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut StopDecision) {
     let primary = match primary {
         Primary::Pod(primary) => Some(*primary),
@@ -22,11 +25,11 @@ pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut StopDecision
                 "it is unknown which server is the primary",
             ));
             for ordinal in &case.running {
-                decision
-                    .pods
-                    .entry(*ordinal)
-                    .or_default()
-                    .extend(depending(case, *ordinal));
+                let reasons = decision.pods.entry(*ordinal).or_default();
+                reasons.extend(depending(case, *ordinal));
+                if server(case, *ordinal).is_some_and(|own| !own.read_only && !follows(own)) {
+                    reasons.push(StopReason::against(MAY_BE_PRIMARY));
+                }
             }
             return;
         }
@@ -88,7 +91,7 @@ pub(super) fn decide(case: &Case, primary: &Primary, decision: &mut StopDecision
             reasons.push(if own.is_some_and(follows) {
                 StopReason::note("it is writable: writes of clients there reach no other server, and fail while it is down")
             } else {
-                StopReason::against("it accepts writes and replicates from no other server: it may be a primary itself")
+                StopReason::against(MAY_BE_PRIMARY)
             });
         }
         match (own.is_some_and(follows), following, others.is_empty()) {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::can_stop::{Leave, Load, PodContext, StopScope, Weight, can_stop};
+use crate::decide::disputed_primary::dispute_refusal;
 use crate::decide::exit::database;
 use crate::decide::rules::operations as rules;
 use crate::decide::settled::settled;
@@ -16,7 +17,7 @@ use crate::model::names::Ordinal;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::source::{Source, source_of};
-use crate::model::topology::{Primary, Topology};
+use crate::model::topology::{Primary, Topology, all_chains_end_in};
 
 use super::action::{Action, Range};
 use super::gates::{galera, leaving, together_or_arbitrated};
@@ -65,6 +66,9 @@ impl Formation {
             )
             .plugin(&format!("status {name}"))))
         };
+        if let Some(refusal) = dispute_refusal(seen) {
+            return Ok(Err(refusal));
+        }
         match Topology::of(seen) {
             Topology::Galera if seen.objects.stateful_set.replicas < 2 => {
                 Ok(Err(alone(seen, verb)))
@@ -416,7 +420,7 @@ pub fn lead_to(seen: &Snapshot, primary: Ordinal) -> Result<(), String> {
     match Topology::of(seen) {
         Topology::Replication {
             primary: Primary::Pod(found),
-        } if found == primary => Ok(()),
+        } if found == primary && all_chains_end_in(seen, primary) => Ok(()),
         _ => Err(format!(
             "not every replica replicates from {} now",
             seen.pod_name(primary)

@@ -37,6 +37,9 @@ pub struct Journal {
     /// The latest first.
     #[serde(default)]
     pub history: Vec<Past>,
+    /// The server whose promotion was begun last. It outlives the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary: Option<Ordinal>,
 }
 
 /// An operation that is not finished.
@@ -248,7 +251,7 @@ impl Journal {
         } else {
             // Of a deleted StatefulSet with the same name.
             self.end(Outcome::Orphaned, who, operation.started);
-            (self.set_uid, self.stopped) = (set_uid.to_owned(), None);
+            (self.set_uid, self.stopped, self.primary) = (set_uid.to_owned(), None, None);
         }
         self.current = Some(operation);
     }

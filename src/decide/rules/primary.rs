@@ -1,4 +1,4 @@
-//! `MDB792` to `MDB802`: why the primary is not moved, or a replica not rebuilt.
+//! `MDB792` to `MDB802`, and from `MDB810`: why the primary is not moved, or a replica not rebuilt.
 
 rules! {
     OTHER_PRIMARY = "MDB792", Error, "Another server is the primary than expected",
@@ -87,4 +87,17 @@ free space for both. Then the server stops, the copy replaces the old data, and 
 
 The reasons are listed, with what to do first. mariadb-operator must not work on the same replica at the same time: suspend it first if it \
 recovers replicas itself, or if it is moving the primary and waits for this replica.";
+
+    PRIMARY_UNDECIDED = "MDB810", Error, "It is not certain which server is the primary",
+    "The replicas, `read_only`, the Services and the journal name different servers as the primary (MDB357). A command that took the wrong \
+one could replace the only copy of acknowledged rows, so nothing was changed.
+
+The evidence is listed. Choose the primary with `kubectl mariadb switchover NAME --to POD`, then run the command again.";
+
+    TARGET_WRITABLE = "MDB811", Error, "A server that accepts writes is not rebuilt",
+    "The server has `read_only` OFF, so clients that reach it through a Service or by the name of its pod can commit there at any moment. \
+A rebuild would delete those rows. No flag overrides this check.
+
+Make sure that this server is not the one that your applications use. Then make it read-only with the printed command, and run `rebuild` \
+again: it names the transactions that only this server has before it deletes them.";
 }

@@ -286,4 +286,13 @@ When it has caught up, on this replica: `STOP SLAVE; CHANGE MASTER TO MASTER_USE
 own, as in the Bitnami chart, or another cluster. While the primary is down they get no new data.
 
 Upgrade them before this StatefulSet: a replica must not be older than its primary.";
+
+    PRIMARY_DISPUTED = "MDB357", Error, "The evidence disagrees about which server is the primary",
+    "The primary is determined from four sources: where the replicas replicate from, `read_only`, the Services for writers, and the last \
+promotion in the journal. Here they name different servers. Usual causes: an old primary has returned writable after a failover, Helm or \
+GitOps has pointed a Service back to it, or a pod has started writable on a new volume.
+
+Commands that depend on the primary change nothing until you choose it: `kubectl mariadb switchover NAME --to POD`. That makes the other \
+servers read-only, points the Services to POD, and attaches the servers that can replicate from it. It deletes no data. Compare \
+`gtid_binlog_state` first: transactions that only another server has are not visible to clients afterwards.";
 }

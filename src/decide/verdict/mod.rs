@@ -181,6 +181,7 @@ const CRITICAL: &[&Rule] = &[
     &rules::replication::NO_PRIMARY,
     &rules::replication::PRIMARY_READ_ONLY,
     &rules::replication::TWO_WRITABLE,
+    &rules::replication::PRIMARY_DISPUTED,
     &rules::replication::INDEPENDENT,
     &rules::storage::CLAIM_DELETED,
     &rules::storage::CLAIMS_GO_WITH_SET,

@@ -12,7 +12,7 @@ use super::disk::{Disk, ServerProcess, Space, StateFile};
 use super::fact::{Fact, Obstacle, Why};
 use super::grastate::Grastate;
 use super::gvwstate::Gvwstate;
-use super::kubernetes::{EndpointSlice, Service};
+use super::kubernetes::{EndpointSlice, POD_NAME, Service};
 use super::manager::Manager;
 use super::names::{Ordinal, Target};
 use super::replica::{Channel, IoThread};
@@ -181,6 +181,39 @@ pub(crate) fn healthy_replication() -> Snapshot {
     }))
 }
 
+/// After a failover from db-0 to db-1, which has accepted writes since. db-2 could not follow and
+/// still names db-0, which is back and writable. The Service and the journal name db-1.
+pub(crate) fn replica_left_behind() -> Snapshot {
+    let mut seen = healthy_replication();
+    server_of(&mut seen, 0).replicas_connected = 0;
+
+    let promoted = server_of(&mut seen, 1);
+    (promoted.read_only, promoted.channels) = (false, Vec::new());
+    promoted.gtid = gtids("0-11-3676", "0-10-3514");
+    promoted.gtid.binlog_state = "0-10-3514,0-11-3676".parse().unwrap();
+
+    let left_behind = server_of(&mut seen, 2);
+    left_behind.gtid = gtids("0-10-3000", "0-10-3000");
+    left_behind.channels[0].io = IoThread::No;
+
+    select_for_writers(&mut seen, Some(1));
+    seen.objects.recorded_primary = Some(Ordinal(1));
+    seen
+}
+
+/// Lets the Service `db-primary` select one pod by its name. `None` removes the Service.
+pub(crate) fn select_for_writers(seen: &mut Snapshot, ordinal: Option<u32>) {
+    let Fact::Known(services) = &mut seen.objects.services else {
+        panic!("the Services are unknown");
+    };
+    services.retain(|service| service.name != "db-primary");
+    services.extend(ordinal.map(|ordinal| Service {
+        name: "db-primary".to_owned(),
+        selector: BTreeMap::from([(POD_NAME.to_owned(), Ordinal(ordinal).pod(SET))]),
+        ..Service::default()
+    }));
+}
+
 /// Two replicas of a primary outside of their set.
 pub(crate) fn snapshot_of_replicas() -> Snapshot {
     snapshot((0..2).map(|ordinal| {
@@ -253,6 +286,7 @@ pub(crate) fn snapshot(servers: impl IntoIterator<Item = Server>) -> Snapshot {
             events: Fact::Known(Vec::new()),
             manager: Manager::StatefulSet,
             undertaking: Fact::Known(Undertaking::default()),
+            recorded_primary: None,
         },
         members,
         last_starts: BTreeMap::new(),

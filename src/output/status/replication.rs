@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::pod::Role;
+use crate::decide::errant::missing_on_primary;
 use crate::model::gtid::Errant;
 use crate::model::names::Ordinal;
 use crate::model::replica::{Channel, IoThread, ServerError};
@@ -129,9 +130,9 @@ pub(super) fn role(ordinal: Ordinal, server: &Server, primary: &Primary) -> Opti
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ReplicationStatus {
-    /// The pod from which all others replicate, directly or through others. `null`: there is not exactly one, or it is unknown.
+    /// The pod of the primary. `null`: there is not exactly one, or it is unknown.
     pub primary: Option<String>,
-    /// The primaries, if there are several.
+    /// The servers that may each be the primary, if the evidence disagrees or they form a ring.
     pub several: Vec<String>,
     /// The primary, if it is outside of this StatefulSet: `HOST:PORT`.
     pub outside_source: Option<String>,
@@ -197,7 +198,6 @@ impl ReplicationStatus {
         } else {
             Vec::new()
         };
-        let origin = one.and_then(server);
         let replicas = seen.members.keys().filter_map(|ordinal| {
             let replica = server(*ordinal).filter(|server| !server.channels.is_empty())?;
             let source = |channel| {
@@ -205,7 +205,7 @@ impl ReplicationStatus {
                     .source()
                     .to_owned()
             };
-            let errant = origin.map(|origin| replica.errant_against(origin));
+            let errant = one.and_then(|primary| missing_on_primary(seen, *ordinal, primary));
             Some(ReplicaStatus {
                 pod: seen.pod_name(*ordinal),
                 sources: replica.channels.iter().map(source).collect(),
@@ -224,6 +224,49 @@ impl ReplicationStatus {
                 Primary::Outside { host, port } => Some(format!("{host}:{port}")),
                 Primary::Pod(_) | Primary::Several(_) | Primary::Unclear => None,
             },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decide::verdict;
+    use crate::model::testing::{healthy_replication, server_of};
+
+    #[test]
+    fn errant_transactions_are_those_that_the_verdict_reports() {
+        for (name, state, is_connected, expected) in [
+            (
+                "written after the primary responded",
+                "0-10-3600",
+                true,
+                None,
+            ),
+            (
+                "written on the replica",
+                "0-10-3514,0-12-3515",
+                true,
+                Some("MDB341"),
+            ),
+            ("lost by the primary", "0-10-3600", false, Some("MDB356")),
+        ] {
+            let mut seen = healthy_replication();
+            let replica = server_of(&mut seen, 2);
+            replica.gtid.binlog_state = state.parse().unwrap();
+            if !is_connected {
+                replica.channels[0].io = IoThread::No;
+            }
+
+            let status = ReplicationStatus::new(&seen, &Primary::Pod(Ordinal(0)));
+            let listed = status.replicas[1].errant.as_ref().unwrap();
+            let mut codes = verdict(&seen)
+                .findings
+                .into_iter()
+                .map(|finding| finding.rule.code);
+            let reported = codes.find(|code| ["MDB341", "MDB356"].contains(code));
+            assert_eq!(reported, expected, "{name}");
+            assert_eq!(listed.len(), usize::from(expected.is_some()), "{name}");
         }
     }
 }

@@ -180,7 +180,12 @@ impl Replication {
         let own = self
             .servers
             .get(&ordinal)
-            .and_then(|server| server.channel.clone());
+            .and_then(|server| server.channel.clone())
+            .map(|own| Channel {
+                host: own.host,
+                refused: own.refused,
+                ..Channel::of(own.source)
+            });
         let donor = &self.servers[&donor];
         let newest = donor.newest().filter(|_| donor.channel.is_none());
         let server = Server {

@@ -3,7 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::decide::errant::primary_for;
+use crate::decide::disputed_primary::{dispute_refusal, read_only_command};
+use crate::decide::errant::primary_of_set;
 use crate::decide::helper::taken;
 use crate::decide::operation::action::{Action, PrimaryMove};
 use crate::decide::operation::beginning::Beginning;
@@ -17,11 +18,13 @@ use crate::decide::operation::primary_move::{Following, following, incomplete};
 use crate::decide::operation::procedure::{Completion, Procedure};
 use crate::decide::operation::scale::gives;
 use crate::decide::operation::stopped::Stopped;
-use crate::decide::rules::primary::{REPLICA_STAYS, STRAYED};
+use crate::decide::rules::operations::CHANGED_OUTSIDE;
+use crate::decide::rules::primary::{REPLICA_STAYS, STRAYED, TARGET_WRITABLE};
 use crate::decide::rules::volumes as rules;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
+use crate::model::source::{Source, source_of, upstream};
 use crate::model::topology::{Primary, Topology};
 
 use super::volume::Claims;
@@ -84,6 +87,9 @@ fn renewed(
             let summary = format!("{source}, the primary of {name}, does not respond");
             return Err(Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("status {name}")));
         }
+        if let Some(refusal) = writable_refusal(seen, ordinal, primary) {
+            return Err(refusal.plugin(&format!("rebuild {}", seen.pod_name(ordinal))));
+        }
         let (donor, datadir) = donor(seen, ordinal, primary)?;
         if !asked.new_volume {
             in_the_way(asked, seen, (ordinal, primary), donor).map_or(Ok(()), Err)?;
@@ -108,6 +114,10 @@ fn renewed(
 /// The primary whose data the replica is to have. `None`: this is a Galera cluster, or no server responds.
 fn primary(seen: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal> {
     let (name, pod) = (&seen.target.name, seen.pod_name(ordinal));
+    if let Some(refusal) = dispute_refusal(seen) {
+        return Err(refusal);
+    }
+
     let found = match Topology::of(seen) {
         Topology::Galera => None,
         Topology::Replication {
@@ -131,7 +141,7 @@ fn primary(seen: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal
         {
             None
         }
-        _ => Some(primary_for(seen, ordinal).ok_or_else(|| {
+        _ => Some(primary_of_set(seen).ok_or_else(|| {
             let summary =
                 format!("{name} has no single primary from which {pod} could get its data");
             Refusal::new(&REPLICA_STAYS, summary).plugin(&format!("status {name}"))
@@ -145,6 +155,64 @@ fn primary(seen: &Snapshot, ordinal: Ordinal) -> Result<Option<Ordinal>, Refusal
         }
         found => Ok(found),
     }
+}
+
+/// The refusal if clients can commit on the server. Every pod is selected at least by the governing
+/// Service of its StatefulSet, so this does not depend on which Services can be read.
+fn writable_refusal(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Option<Refusal> {
+    server(seen, ordinal).filter(|server| !server.read_only)?;
+    let pod = seen.pod_name(ordinal);
+    let slices = seen.objects.endpoint_slices.known().into_iter().flatten();
+    let services = slices
+        .filter(|slice| slice.endpoints.contains_key(&pod))
+        .map(|slice| format!("endpoint of service/{}: {pod}", slice.service));
+
+    let summary = format!(
+        "{pod} accepts writes, which a rebuild would delete; the primary is {}",
+        seen.pod_name(primary)
+    );
+    let refusal = Refusal::new(&TARGET_WRITABLE, summary)
+        .because([format!("read_only on {pod}: OFF")])
+        .because(services);
+    Some(refusal.commands(vec![read_only_command(seen, ordinal)]))
+}
+
+/// The refusal if the roles have changed since the rebuild began, while the old data still exists.
+fn changed_roles_refusal(seen: &Snapshot, renewed: &Renewed) -> Option<Refusal> {
+    let name = &seen.target.name;
+    let abort = format!("operation abort {name}");
+    if let Some(refusal) = dispute_refusal(seen) {
+        return Some(
+            Refusal {
+                by_hand: Vec::new(),
+                ..refusal
+            }
+            .plugin(&abort),
+        );
+    }
+    if let Some(primary) = primary_of_set(seen).filter(|primary| *primary != renewed.primary) {
+        let (now, before) = (seen.pod_name(primary), seen.pod_name(renewed.primary));
+        let summary =
+            format!("the primary of {name} is {now}, not {before} as this rebuild assumed");
+        return Some(Refusal::new(&CHANGED_OUTSIDE, summary).plugin(&abort));
+    }
+
+    let refusal = writable_refusal(seen, renewed.ordinal, renewed.primary)?;
+    Some(refusal.plugin(&format!("operation resume {name}")))
+}
+
+/// A copy of the primary starts with the `master.info` of the replica. If that names a former
+/// primary, the copy would receive the transactions that only the former primary has.
+fn repoint_step(seen: &Snapshot, renewed: &Renewed) -> Option<Step> {
+    let (ordinal, primary) = (renewed.ordinal, renewed.primary);
+    let channel = upstream(seen, ordinal).filter(|channel| channel.uses_gtid)?;
+    let has_other_source =
+        matches!(source_of(seen, ordinal, channel), Source::Pod(source) if source != primary);
+
+    has_other_source.then(|| Step {
+        unasked: true,
+        ..PrimaryMove::new(ordinal, primary).follow(seen, vec![ordinal])
+    })
 }
 
 /// A primary replicates from no server, and the account that the replica had is lost with its volume.
@@ -327,6 +395,14 @@ fn decide(seen: &Snapshot, renewed: &Renewed) -> Result<Decision, Why> {
     if renewed.placed && !is_held(seen, ordinal) {
         return Ok(started(seen, renewed));
     }
+    // On a new volume there is no old data, and once the pod is parked no client reaches it.
+    if renewed.lost.is_empty()
+        && !is_parked(seen, ordinal)
+        && !renewed.placed
+        && let Some(refusal) = changed_roles_refusal(seen, renewed)
+    {
+        return Ok(Decision::Refuse(refusal));
+    }
     let mut steps = match new_volume(seen, renewed)? {
         Ok(steps) => steps,
         Err(decision) => return Ok(decision),
@@ -340,6 +416,7 @@ fn decide(seen: &Snapshot, renewed: &Renewed) -> Result<Decision, Why> {
                 Ok((donor, _)) => donor,
                 Err(refusal) => return Ok(wait(refusal.summary, BACK)),
             };
+            left.extend(repoint_step(seen, renewed).filter(|_| donor == renewed.primary));
             left.push(copy(seen, renewed, donor));
             notes.splice(0..0, self::notes(seen, renewed, donor));
         }

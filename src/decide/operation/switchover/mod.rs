@@ -8,6 +8,7 @@ mod candidates;
 pub mod failover;
 pub(super) mod refusals;
 pub mod scorecard;
+mod settlement;
 mod strays;
 #[cfg(test)]
 mod tests;
@@ -103,6 +104,9 @@ pub struct Switchover {
     pub promoted: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<Drain>,
+    /// The evidence disagreed about the primary, and the user has named it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub settles_dispute: bool,
 }
 
 /// The clients of a Galera member have to leave it.
@@ -161,6 +165,12 @@ pub(super) fn begin(asked: &Promotion, seen: &Snapshot) -> Result<Beginning<Swit
         Ok(to) => to,
         Err(refusal) => return Ok(Beginning::Refuse(refusal)),
     };
+    // With `--expected-primary`, the user relies on a primary that is certain.
+    if let Some(chosen) = to.filter(|_| is_plain(seen) && asked.expected.is_none())
+        && let Some(beginning) = settlement::begin(seen, chosen)?
+    {
+        return Ok(beginning);
+    }
     let from = match primary(seen, to)? {
         Ok(from) => from,
         Err(refusal) => return Ok(Beginning::Refuse(refusal)),
@@ -243,7 +253,7 @@ fn asked_for(seen: &Snapshot, pod: Option<&String>) -> Result<Option<Ordinal>, R
     Err(refusal.because([format!("its pods: {}", pods.join(", "))]))
 }
 
-/// The primary. If there are several ones, or none, it is the writable server that the user names.
+/// The primary. Of independent servers, it is the writable one that the user names.
 ///
 /// # Errors
 /// A fact that is needed is not known. Inside of it: there is none.
@@ -270,15 +280,12 @@ fn primary(seen: &Snapshot, named: Option<Ordinal>) -> Result<Result<Ordinal, Re
                 "it is unknown which server is the primary: too few servers respond".to_owned(),
             ));
         }
-        Topology::Independent
-        | Topology::Replication {
-            primary: Primary::Several(_),
-        } => named
+        Topology::Independent => named
             .filter(is_meant)
             .ok_or_else(|| no_role(seen, &topology)),
         Topology::Single
         | Topology::Replication {
-            primary: Primary::Outside { .. },
+            primary: Primary::Outside { .. } | Primary::Several(_),
         } => Err(no_role(seen, &topology)),
     })
 }
@@ -296,6 +303,7 @@ impl Switchover {
             failed: None,
             promoted: None,
             drain: None,
+            settles_dispute: false,
         }
     }
 
@@ -319,6 +327,14 @@ impl Switchover {
         self.failed.is_some()
             && self.moved
             && both.is_some_and(|(old, new)| written_alone(old, new).is_some())
+    }
+
+    /// One note for each server that was to be attached to the primary, and cannot be.
+    fn unattached_notes(&self, seen: &Snapshot) -> Vec<String> {
+        match self.way {
+            SwitchoverMethod::Strays => strays::unattached_notes(seen, self.to),
+            _ => Vec::new(),
+        }
     }
 
     /// How the servers replicate when it is complete.
@@ -395,6 +411,9 @@ impl Procedure for Switchover {
             (Topology::Galera, _) => {
                 format!("New client connections for writes go to {new} instead of {old}.")
             }
+            (_, None) if !self.unattached_notes(seen).is_empty() => {
+                format!("{new} is the primary of {name}, but not all others replicate from it.")
+            }
             (_, Some(_)) => format!("{new} is the primary of {name}."),
             (_, None) => format!("{new} is the primary of {name}, and {others} replicate from it."),
         })
@@ -459,6 +478,7 @@ impl Procedure for Switchover {
             .chain(clients)
             .chain(away)
             .chain(behind)
+            .chain(self.unattached_notes(seen))
             .collect()
     }
 
@@ -477,6 +497,7 @@ impl Procedure for Switchover {
         }
         match act {
             Action::MovePrimary { to } => self.moved = *to == self.to,
+            Action::Promote { .. } if self.settles_dispute => self.moved = true,
             Action::Drain { .. } => self.drain.iter_mut().for_each(|drain| drain.done = true),
             Action::BeginPrimaryMove { primary_move } => {
                 if let Some(failed) = &mut self.failed {
@@ -510,6 +531,9 @@ fn decide(seen: &Snapshot, switchover: &Switchover) -> Result<Decision, Why> {
         SwitchoverMethod::Servers { external } => external,
         SwitchoverMethod::Services { .. } => return Ok(writer::decide(seen, switchover)),
         SwitchoverMethod::Operator { .. } => return Ok(operated::decide(seen, switchover)),
+        SwitchoverMethod::Strays if switchover.settles_dispute => {
+            return Ok(settlement::decide(seen, switchover));
+        }
         SwitchoverMethod::Strays => return Ok(strays::decide(seen, switchover.to)),
     };
     if switchover.moved {

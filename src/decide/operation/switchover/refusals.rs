@@ -1,5 +1,6 @@
 //! Refusals that the ways to move a primary share.
 
+use crate::decide::disputed_primary::dispute_refusal;
 use crate::decide::operation::formation::server;
 use crate::decide::operation::goal::Goal;
 use crate::decide::operation::manager;
@@ -66,6 +67,10 @@ fn settings(seen: &Snapshot, from: Ordinal, to: Ordinal) -> impl Iterator<Item =
 
 /// Sets in which no server is the primary of the others.
 pub fn no_role(seen: &Snapshot, topology: &Topology) -> Refusal {
+    if let Some(refusal) = dispute_refusal(seen) {
+        return refusal;
+    }
+
     let name = &seen.target.name;
     let what = match topology {
         Topology::Single => {

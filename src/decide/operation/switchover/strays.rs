@@ -1,6 +1,7 @@
 //! Servers that respond and do not replicate from the primary: an old primary that is back after a failover, or a replica that still
 //! follows another server. The primary stays where it is, and they are told to replicate from it.
 
+use crate::decide::disputed_primary::read_only_command;
 use crate::decide::operation::action::{Action, PrimaryMove};
 use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::formation::server;
@@ -11,9 +12,11 @@ use crate::decide::operation::primary_move::{
 };
 use crate::decide::rules::primary::STRAYED;
 use crate::model::fact::Why;
+use crate::model::kubernetes::Service;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::source::{Source, source_of};
+use crate::model::writer_service::{selected_pod, writer_services};
 
 use super::{Switchover, SwitchoverMethod};
 
@@ -74,7 +77,8 @@ pub fn begin(seen: &Snapshot, primary: Ordinal) -> Result<Beginning<Switchover>,
         )));
     };
     let diverged: Vec<&Stray> = strays.iter().filter(|stray| stray.own.is_some()).collect();
-    if !diverged.is_empty() {
+    // A server that has to be rebuilt does not keep the others from being attached.
+    if diverged.len() == strays.len() {
         let pods: Vec<String> = diverged
             .iter()
             .map(|stray| seen.pod_name(stray.ordinal))
@@ -87,7 +91,12 @@ pub fn begin(seen: &Snapshot, primary: Ordinal) -> Result<Beginning<Switchover>,
             &STRAYED,
             format!("{} cannot replicate from {pod}", pods.join(" and ")),
         )
-        .because(because);
+        .because(because)
+        .commands(
+            writable_strays(seen, &strays)
+                .map(|pod| read_only_command(seen, pod))
+                .collect(),
+        );
         return Ok(Beginning::Refuse(
             pods.iter().fold(refusal, |refusal, pod| {
                 refusal.plugin(&format!("rebuild {pod}"))
@@ -111,6 +120,7 @@ pub fn decide(seen: &Snapshot, primary: Ordinal) -> Decision {
         Err(why) => wait(why, AWAITED),
         Ok(steps) if !steps.is_empty() => Decision::Go(Plan {
             steps,
+            notes: unattached_notes(seen, primary),
             ..Plan::default()
         }),
         Ok(_) => arrived(seen, primary).map_or_else(|why| wait(why, AWAITED), |()| Decision::Done),
@@ -148,11 +158,8 @@ pub fn steps(
             .iter()
             .all(|(ordinal, _)| *ordinal != stray.ordinal)
     });
-    let writable = strays
-        .iter()
-        .filter(|stray| server(seen, stray.ordinal).is_some_and(|server| !server.read_only));
-    let mut steps: Vec<Step> = writable
-        .map(|stray| make_read_only(seen, stray.ordinal, primary))
+    let mut steps: Vec<Step> = writable_strays(seen, &strays)
+        .map(|ordinal| make_read_only(seen, ordinal, primary))
         .collect();
     let follows: Vec<Ordinal> = strays
         .iter()
@@ -165,15 +172,38 @@ pub fn steps(
         promoting: true,
         ..PrimaryMove::new(from, primary).moving(seen, services)
     };
-    if let Some(first) = follows.first() {
-        steps.push(primary_move(*first, Vec::new()).follow(seen, follows.clone()));
-    }
-    for Stray { ordinal, .. } in strays {
+
+    // The Services come first: a server that is attached is no stray any more. A Service may also
+    // have been left on a server that is down.
+    let unresponsive = seen.members.keys().copied().filter(|ordinal| {
+        let is_for_writers = |service: &&Service| selected_pod(seen, service) == Some(*ordinal);
+        server(seen, *ordinal).is_none() && writer_services(seen).iter().any(is_for_writers)
+    });
+    for ordinal in strays.iter().map(|stray| stray.ordinal).chain(unresponsive) {
         steps.extend(
             primary_move(ordinal, leading.remove(&ordinal).unwrap_or_default()).lead(seen)?,
         );
     }
+    if let Some(first) = follows.first() {
+        steps.push(primary_move(*first, Vec::new()).follow(seen, follows.clone()));
+    }
     Ok(steps)
+}
+
+/// One note for each server that cannot replicate from the primary, with the command to run.
+pub fn unattached_notes(seen: &Snapshot, primary: Ordinal) -> Vec<String> {
+    let note = |stray: Stray| {
+        let (pod, obstacle) = (seen.pod_name(stray.ordinal), stray.own?);
+        Some(format!(
+            "{pod} {obstacle}, so it is not attached. `kubectl mariadb rebuild {pod}` replaces its data."
+        ))
+    };
+    strays(seen, primary).into_iter().filter_map(note).collect()
+}
+
+fn writable_strays(seen: &Snapshot, strays: &[Stray]) -> impl Iterator<Item = Ordinal> {
+    let ordinals = strays.iter().map(|stray| stray.ordinal);
+    ordinals.filter(|ordinal| server(seen, *ordinal).is_some_and(|server| !server.read_only))
 }
 
 fn make_read_only(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Step {

@@ -1,7 +1,6 @@
 //! Replication: transactions that only one server has.
 
-use std::collections::BTreeSet;
-
+use crate::decide::errant::missing_on_primary;
 use crate::decide::finding::Finding;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::scene::{Scene, list};
@@ -19,7 +18,9 @@ pub(super) fn findings(scene: &Scene, roles: &Roles) -> Vec<Finding> {
     let mut found: Vec<Finding> = emptied(scene, primary).into_iter().collect();
     for (ordinal, server) in scene.up().filter(|(ordinal, _)| *ordinal != primary) {
         let name = scene.pod_name(ordinal);
-        let errant = errant(scene, server, (primary, source));
+        let mut errant = missing_on_primary(scene.seen, ordinal, primary).unwrap_or_default();
+        // MDB356 reports what the primary has lost, if its replica has it.
+        errant.retain(|errant| errant.server != source.server_id);
         if !errant.is_empty() {
             let gtids: Vec<String> = errant.iter().map(ToString::to_string).collect();
             let summary = format!(
@@ -57,25 +58,6 @@ pub(super) fn findings(scene: &Scene, roles: &Roles) -> Vec<Finding> {
     found
 }
 
-/// What `server` has and the primary lacks, beside what the primary wrote itself ([`lost`]). The servers are not queried at the same moment:
-/// what the primary received after its own response may be on a replica already. A server with a second source has the transactions of that one.
-fn errant(scene: &Scene, server: &Server, (primary, source): (Ordinal, &Server)) -> Vec<Errant> {
-    let ours: BTreeSet<u32> = scene
-        .up()
-        .filter(|(ordinal, _)| *ordinal != primary)
-        .map(|(_, server)| server.server_id)
-        .collect();
-    let one_source = source.channels.is_empty() && server.channels.len() < 2;
-    let is_foreign = |errant: &Errant| {
-        errant.server != source.server_id && (one_source || ours.contains(&errant.server))
-    };
-    server
-        .errant_against(source)
-        .into_iter()
-        .filter(is_foreign)
-        .collect()
-}
-
 /// Transactions that the primary has written itself, and does not have any more: its data was lost, or is from an old backup. With the replica
 /// that has them.
 #[must_use]
@@ -88,12 +70,12 @@ pub fn lost(seen: &Snapshot, primary: Ordinal) -> Vec<(Ordinal, Errant)> {
     let Some((_, source)) = servers().find(|(ordinal, _)| *ordinal == primary) else {
         return Vec::new();
     };
-    let of = |(ordinal, server): (Ordinal, &Server)| {
-        let errant = server.errant_against(source).into_iter();
-        let own = errant.filter(|errant| {
-            errant.server == source.server_id && !server.may_have_received(errant, source)
-        });
-        own.map(|errant| (ordinal, errant)).collect::<Vec<_>>()
+    let of = |(ordinal, _): (Ordinal, &Server)| {
+        let missing = missing_on_primary(seen, ordinal, primary).unwrap_or_default();
+        let own = missing
+            .into_iter()
+            .filter(|errant| errant.server == source.server_id);
+        own.map(move |errant| (ordinal, errant))
     };
     servers()
         .filter(|(ordinal, server)| *ordinal != primary && !server.channels.is_empty())

@@ -1,4 +1,4 @@
-//! Replication: which server accepts writes, and which one replicates from which. Roles come from SQL, never from labels.
+//! Replication: which server accepts writes, and which one replicates from which.
 
 mod channels;
 pub mod gtids;
@@ -6,7 +6,8 @@ mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::finding::{Finding, Rule};
+use crate::decide::disputed_primary::{dispute_finding, read_only_command, servers_ahead_of};
+use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::replication as rule;
 use crate::model::names::Ordinal;
 use crate::model::replica::Channel;
@@ -101,9 +102,10 @@ fn replicas(count: usize) -> String {
     }
 }
 
-/// The roles of the servers, by SQL.
+/// The roles of the servers.
 struct Roles<'a> {
-    /// The server that accepts writes, or that the others replicate from.
+    /// The primary of the topology. Of a cluster with a source outside: the writable server that
+    /// passes its transactions on to the others.
     primary: Option<Ordinal>,
     /// Writable servers that replicate from no other pod; nor from a server outside of the StatefulSet, unless others replicate from them.
     writers: Vec<Ordinal>,
@@ -147,16 +149,9 @@ impl<'a> Roles<'a> {
             .copied()
             .filter(|ordinal| !follows(ordinal))
             .collect();
-        let told = if let Primary::Pod(ordinal) = told {
-            Some(*ordinal)
-        } else {
-            None
-        };
-        let primary = match (writers.as_slice(), told) {
-            ([only], _) => Some(*only),
-            ([], Some(told)) => Some(told),
-            ([], None) if writable.len() == 1 => writable.first().copied().filter(is_source),
-            (several, Some(told)) if several.contains(&told) => Some(told),
+        let primary = match (told, writers.as_slice()) {
+            (Primary::Pod(primary), _) => Some(*primary),
+            (Primary::Outside { .. }, [only]) => Some(*only),
             _ => None,
         };
         let ring = ring(scene.seen);
@@ -190,6 +185,7 @@ impl<'a> Roles<'a> {
 
 /// Findings about writable servers: none, a read-only primary, more than one.
 fn writers(scene: &Scene, roles: &Roles, told: &Primary) -> Vec<Finding> {
+    let dispute = dispute_finding(scene.seen);
     let mut found = Vec::new();
     if roles.writers.len() > 1 {
         let names = scene.names(roles.writers.iter().copied());
@@ -197,8 +193,22 @@ fn writers(scene: &Scene, roles: &Roles, told: &Primary) -> Vec<Finding> {
             "{} accept writes: there is more than one primary",
             list(&names)
         );
-        let finding = with_roles(scene, Finding::new(&rule::TWO_WRITABLE, summary), roles);
+        let mut finding = with_roles(scene, Finding::new(&rule::TWO_WRITABLE, summary), roles);
+        finding.next = match (&dispute, roles.primary) {
+            (Some(dispute), _) => dispute.next.clone(),
+            (None, Some(primary)) => {
+                let others = roles.writers.iter().filter(|writer| **writer != primary);
+                others
+                    .map(|other| read_only_command(scene.seen, *other))
+                    .collect()
+            }
+            (None, None) => Vec::new(),
+        };
         found.push(finding.about(names));
+    }
+    if let Some(dispute) = dispute {
+        found.push(dispute);
+        return found;
     }
     if !roles.ring.is_empty() {
         found.push(circle(scene, roles));
@@ -238,7 +248,10 @@ fn writers(scene: &Scene, roles: &Roles, told: &Primary) -> Vec<Finding> {
                     list(&writable)
                 )
             };
-            Finding::new(&rule::PRIMARY_READ_ONLY, summary)
+            Finding {
+                next: writable_commands(scene, ordinal),
+                ..Finding::new(&rule::PRIMARY_READ_ONLY, summary)
+            }
         }
         // It could not be queried, so its state is unknown: a finding 9xx reports that.
         (Some(_), Some(Standing::Unseen(_))) => return found,
@@ -266,6 +279,30 @@ fn writers(scene: &Scene, roles: &Roles, told: &Primary) -> Vec<Finding> {
     }
     found.push(finding.about(primary.map(|ordinal| scene.pod_name(ordinal))));
     found
+}
+
+/// The commands that make a read-only primary the only writable server. Empty: mariadb-operator or
+/// an unfinished operation is in charge, or another server has transactions that it lacks.
+fn writable_commands(scene: &Scene, primary: Ordinal) -> Vec<NextCommand> {
+    let objects = &scene.seen.objects;
+    let journal = objects.undertaking.known();
+    let has_source =
+        |(ordinal, server): (Ordinal, &Server)| ordinal == primary && !server.channels.is_empty();
+    if objects.manager.view().is_some()
+        || journal.is_ok_and(|journal| journal.unfinished.is_some())
+        || scene.up().any(has_source)
+        || !servers_ahead_of(scene.seen, primary).is_empty()
+    {
+        return Vec::new();
+    }
+
+    let (name, pod) = (&scene.seen.target.name, scene.pod_name(primary));
+    scene
+        .up()
+        .filter(|(_, server)| !server.read_only)
+        .map(|(ordinal, _)| read_only_command(scene.seen, ordinal))
+        .chain([NextCommand::write(name, &pod, "SET GLOBAL read_only = OFF")])
+        .collect()
 }
 
 /// Read-only or not, and the sources, of every server.
@@ -345,7 +382,7 @@ fn bystanders(scene: &Scene, roles: &Roles) -> Vec<Finding> {
             && !roles.ring.contains(ordinal)
             && roles.primary != Some(*ordinal)
     };
-    found.extend(tell(
+    let writable_replicas = tell(
         scene,
         &rule::WRITABLE_REPLICA,
         [
@@ -354,7 +391,15 @@ fn bystanders(scene: &Scene, roles: &Roles) -> Vec<Finding> {
         ],
         scene.up().filter(writes),
         |_| ("read_only", "OFF".to_owned()),
-    ));
+    );
+    found.extend(writable_replicas.map(|finding| {
+        let replicas = scene.up().filter(writes);
+        let next = replicas.map(|(ordinal, _)| read_only_command(scene.seen, ordinal));
+        Finding {
+            next: next.collect(),
+            ..finding
+        }
+    }));
     let options = |ordinal: Ordinal| scene.files(ordinal).and_then(|disk| disk.starts_read_only);
     let returns = |(ordinal, server): &(Ordinal, &Server)| {
         server.read_only && options(*ordinal) == Some(false)
@@ -505,7 +550,8 @@ fn read_only_alone(scene: &Scene) -> Option<Finding> {
         &rule::PRIMARY_READ_ONLY,
         format!("{name} is read-only: no server accepts writes"),
     );
-    let finding = finding.seen(format!("read_only on {name}"), "ON");
+    let mut finding = finding.seen(format!("read_only on {name}"), "ON");
+    finding.next = writable_commands(scene, ordinal);
     Some(finding.about([name]))
 }
 

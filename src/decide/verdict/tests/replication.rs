@@ -9,8 +9,8 @@ use crate::model::replica::{IoThread, ServerError};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::testing::{
-    channel, files_of, gtids, healthy_replication, in_a_ring, server, server_of, single, snapshot,
-    snapshot_of_replicas,
+    channel, files_of, gtids, healthy_replication, in_a_ring, replica_left_behind,
+    select_for_writers, server, server_of, single, snapshot, snapshot_of_replicas,
 };
 
 use super::*;
@@ -38,6 +38,12 @@ pub(super) fn cases() -> Vec<Case> {
                 server_of(seen, 2).read_only = false;
             },
             miss: |seen| server_of(seen, 2).read_only = false,
+        },
+        Case {
+            rule: &rule::PRIMARY_DISPUTED,
+            base: replica_left_behind,
+            hit: |seen| select_for_writers(seen, Some(0)),
+            miss: nothing,
         },
         Case {
             rule: &rule::INDEPENDENT,

@@ -31,8 +31,8 @@ use crate::model::topology::{Primary, Topology};
 use super::{
     FailedPrimary, Promotion, Switchover, SwitchoverMethod, asked_for, cannot, no_role, strays,
 };
-use death::{fence, is_isolated, may_run, may_run_on, must_be_fenced};
-pub use death::{has_started, may_run_elsewhere};
+use death::{fence, is_isolated, may_run_on};
+pub use death::{has_started, may_run, may_run_elsewhere, must_be_fenced};
 use election::{Elected, attainable, detached, elect, lacking, ranked, unread};
 pub use election::{own_writes, surplus};
 use notes::notes;
@@ -382,6 +382,9 @@ fn returned(seen: &Snapshot, switchover: &Switchover, failed: &FailedPrimary) ->
     let knows_account = failed.keeps_source || servers.any(|server| !server.channels.is_empty());
     let steps = strays::steps(seen, to, &failed.detached).map(|mut steps| {
         steps.retain(|step| knows_account || !matches!(step.act, Action::Follow { .. }));
+        if switchover.way == (SwitchoverMethod::Servers { external: true }) {
+            steps.retain(|step| !matches!(step.act, Action::Lead { .. }));
+        }
         steps
     });
     match steps {
