@@ -12,7 +12,14 @@ use crate::model::kubernetes::{Chart, ChartKind, Handler, Layout, Mount, Probe, 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct PodTemplate {
+    metadata: TemplateMetadata,
     spec: TemplateSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TemplateMetadata {
+    labels: BTreeMap<String, String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -275,6 +282,7 @@ pub(super) fn resolve(
         // A native sidecar is an init container.
         proxied: program::has_proxy(&spec.containers) || program::has_proxy(&spec.init_containers),
         node: spec.node(),
+        pod_labels: template.metadata.labels.clone(),
     })
 }
 

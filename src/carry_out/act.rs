@@ -316,6 +316,9 @@ impl Hands<'_> {
                     Box::pin(self.dismiss(seen, *from)).await;
                 }
             }
+            Action::Label { ordinal, labels } => {
+                self.add_labels(seen, *ordinal, labels, dry_run).await?;
+            }
             Action::Bootstrap {
                 ordinal,
                 holds,

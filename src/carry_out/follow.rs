@@ -1,22 +1,29 @@
 //! Changes the source of replicas when another server becomes the primary of a StatefulSet without an operator.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 
 use crate::api::sql::connection::{PLAIN, literal};
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
-use crate::decide::operation::action::SemiSyncWait;
-use crate::decide::operation::primary_move::{host_of, moved_semi_sync};
+use crate::decide::operation::action::{PrimaryMove, SemiSyncWait};
+use crate::decide::operation::formation::server;
+use crate::decide::operation::primary_move::logins::FailedLogin;
+use crate::decide::operation::primary_move::{host_of, moved_semi_sync, services};
+use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::model::replica::IoThread;
+use crate::model::replica_login::LoginError;
 use crate::model::snapshot::Snapshot;
 use crate::model::source::upstream;
 
 use super::act::Hands;
 use super::events::disable;
 use super::in_pod::{self, DONE, run};
+use super::relay_log;
 use super::server::{Connection, in_time, told};
+use super::source_host::{PlannedLogin, SourceHost};
 
 /// `follows` prints what a server replicates from.
 pub(super) const FOLLOW: &str = include_str!("follow.sh");
@@ -27,6 +34,13 @@ const FROM_HERE: &str = "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos";
 /// A former primary would otherwise wait for a replica of its own after each transaction that it applies.
 const SEMI_SYNC_REPLICA: &str =
     "SET GLOBAL rpl_semi_sync_master_enabled = OFF, GLOBAL rpl_semi_sync_slave_enabled = ON";
+
+/// The TLS options of the client, with their lines in `master.info`.
+const OWN_FILES: [(&str, usize); 3] = [("cert", 11), ("cipher", 12), ("key", 13)];
+const AUTHORITIES: [(&str, usize); 2] = [("ca", 9), ("capath", 10)];
+/// How long a node may take to route a Service to its new endpoint, and the pause between attempts.
+const SERVICE_DELAY: Duration = Duration::from_secs(3);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The replication source of a server, with the password: never shown, never logged.
 pub(super) struct Follows(Vec<u8>);
@@ -41,8 +55,52 @@ impl Follows {
     }
 
     /// Host and port of the source.
-    fn source(&self) -> Option<(&str, u16)> {
+    pub(super) fn source(&self) -> Option<(&str, u16)> {
         Some((self.line(3)?, self.line(6)?.parse().ok()?))
+    }
+
+    fn verifies_certificate(&self) -> bool {
+        self.line(8) == Some("1") && self.line(14) == Some("1")
+    }
+
+    /// The options and the password with which the client logs in to `host` as the replica would.
+    /// Without `verify`, it accepts any certificate.
+    pub(super) fn client_options(&self, host: &str, verify: bool) -> Option<(Vec<String>, &str)> {
+        let (_, port) = self.source()?;
+        let mut options: Vec<String> = [
+            "--protocol=tcp",
+            "--connect-timeout=3",
+            "--batch",
+            "--skip-column-names",
+        ]
+        .map(str::to_owned)
+        .into();
+        options.extend([
+            format!("--host={host}"),
+            format!("--port={port}"),
+            format!("--user={}", self.line(4)?),
+        ]);
+
+        // With a CA, some clients verify the certificate whatever the other options say.
+        let (switches, files) = if self.line(8) != Some("1") {
+            (["--skip-ssl", "--skip-ssl-verify-server-cert"], Vec::new())
+        } else if verify && self.verifies_certificate() {
+            (
+                ["--ssl", "--ssl-verify-server-cert"],
+                [&OWN_FILES[..], &AUTHORITIES].concat(),
+            )
+        } else {
+            (
+                ["--ssl", "--skip-ssl-verify-server-cert"],
+                OWN_FILES.to_vec(),
+            )
+        };
+        options.extend(files.into_iter().filter_map(|(name, index)| {
+            let value = self.line(index).filter(|value| !value.is_empty())?;
+            Some(format!("--ssl-{name}={value}"))
+        }));
+        options.extend(switches.map(str::to_owned));
+        Some((options, self.line(5)?))
     }
 
     /// The statement by which another server replicates with the same account from `host`.
@@ -105,6 +163,18 @@ pub(super) struct FollowStatements {
     statements: Vec<String>,
     /// One of them contains the password of the replication account.
     has_password: bool,
+    /// The server id of the source, if the host is a Service that does not lead to it yet.
+    awaited_server_id: Option<u32>,
+}
+
+/// How the host name of the new source is chosen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LoginCheck {
+    /// Clients can still write, so a login that fails ends the switchover.
+    Required,
+    /// There is no primary to return to: if no name works, the usual one is set, and `status`
+    /// shows the error. Only a certificate can make one name work and another fail.
+    BestEffort,
 }
 
 impl FollowStatements {
@@ -115,7 +185,40 @@ impl FollowStatements {
                 .await
                 .map_err(|denied| self.without_password(denied))?;
         }
-        Ok(())
+        match self.awaited_server_id {
+            Some(server_id) => self.reconnect_until(connection, server_id).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Whether the Services have to be moved before these statements run.
+    pub(super) const fn awaits_service(&self) -> bool {
+        self.awaited_server_id.is_some()
+    }
+
+    /// Restarts the IO thread until the Service leads it to the server with this id.
+    async fn reconnect_until(
+        &self,
+        connection: &mut Connection,
+        server_id: u32,
+    ) -> Result<(), Denied> {
+        let deadline = Instant::now() + SERVICE_DELAY;
+        while Instant::now() < deadline {
+            tokio::time::sleep(RECONNECT_PAUSE).await;
+            let channel = relay_log::channel(connection).await?;
+            let is_connected = channel.io == IoThread::Yes;
+            if is_connected && channel.source_server_id == server_id {
+                return Ok(());
+            }
+            if is_connected || channel.io_error.is_some() {
+                connection.tell("STOP SLAVE IO_THREAD").await?;
+                connection.tell("START SLAVE IO_THREAD").await?;
+            }
+        }
+        Err(Denied::Lost(format!(
+            "the Service does not lead {} to its new source yet",
+            self.pod
+        )))
     }
 
     /// Removes the text of an error, which may quote the statement.
@@ -153,7 +256,13 @@ impl Hands<'_> {
         ordinal: Ordinal,
         source: Ordinal,
     ) -> Result<(), Denied> {
-        let following = self.following(seen, ordinal, source).await?;
+        let services = services(seen)
+            .unwrap_or_default()
+            .remove(&source)
+            .unwrap_or_default();
+        let following = self
+            .following(seen, (ordinal, source), &services, LoginCheck::BestEffort)
+            .await?;
         let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
         in_time(async {
             let mut connection = Connection::open(self.api, &pod).await?;
@@ -166,59 +275,75 @@ impl Hands<'_> {
         .await
     }
 
-    /// The statements for the server of `ordinal`, so that it replicates from `source`.
+    /// The statements for the server of `ordinal`, so that it replicates from `source`. `services`
+    /// select the source, or will do so before the statements run.
     pub(super) async fn following(
         &self,
         seen: &Snapshot,
-        ordinal: Ordinal,
-        source: Ordinal,
+        (ordinal, source): (Ordinal, Ordinal),
+        services: &[String],
+        check: LoginCheck,
     ) -> Result<FollowStatements, Denied> {
         let pod = seen.pod_name(ordinal);
-        let plain = |text: &str| text.to_owned();
+        let owner = account_owner(seen, ordinal, source);
+        let account = read_account(self.api, seen, owner).await;
+
+        let found = match &account {
+            Ok(account) if check == LoginCheck::Required || account.verifies_certificate() => {
+                let login = PlannedLogin {
+                    api: self.api,
+                    seen,
+                    replica: ordinal,
+                    source,
+                    account,
+                };
+                match login.find_host(services).await {
+                    Err(failed) if check == LoginCheck::Required => {
+                        return Err(Denied::Undone(failed.describe(seen)));
+                    }
+                    found => found.ok(),
+                }
+            }
+            Err(denied) if check == LoginCheck::Required => return Err(denied.clone()),
+            _ => None,
+        };
+        let awaited_server_id = server(seen, source)
+            .map(|server| server.server_id)
+            .filter(|_| found.as_ref().is_some_and(|host| host.awaits_service));
+        let host = |like: &str| match &found {
+            Some(SourceHost { name, .. }) => Ok(name.clone()),
+            None => renamed(seen, like, source),
+        };
+
+        let mut statements = on_channel(seen, owner);
         if let Some(channel) = upstream(seen, ordinal) {
-            let host = renamed(seen, &channel.source_host, source)?;
-            let change = format!(
-                "CHANGE MASTER TO MASTER_HOST={}, MASTER_USE_GTID=slave_pos",
-                literal(&host)
+            let host = literal(&host(&channel.source_host)?);
+            statements.push("STOP SLAVE".to_owned());
+            statements.push(format!(
+                "CHANGE MASTER TO MASTER_HOST={host}, MASTER_USE_GTID=slave_pos"
+            ));
+        } else {
+            let account =
+                account.map_err(|denied| unknown(&pod, &seen.pod_name(source), denied))?;
+            let unreadable = || unreadable(&seen.pod_name(owner));
+            let (like, port) = account.source().ok_or_else(unreadable)?;
+            statements.extend(
+                moved_semi_sync(seen, ordinal, source).map(|_| SEMI_SYNC_REPLICA.to_owned()),
             );
-            let statements = [
-                on_channel(seen, ordinal),
-                vec![plain("STOP SLAVE"), change, plain("START SLAVE")],
-            ]
-            .concat();
-            return Ok(FollowStatements {
-                pod,
-                statements,
-                has_password: false,
-            });
+            statements.push(FROM_HERE.to_owned());
+            statements.push(
+                account
+                    .statement(&host(like)?, port)
+                    .ok_or_else(unreadable)?,
+            );
         }
-        // From the source itself, or from another replica if the source was already promoted, or else from the file that it kept then.
-        let others = seen
-            .expected()
-            .map(|(other, _)| other)
-            .filter(|other| *other != source && *other != ordinal);
-        let like = std::iter::once(source)
-            .chain(others)
-            .find(|other| upstream(seen, *other).is_some())
-            .unwrap_or(source);
-        let known = self
-            .followed(seen, like)
-            .await
-            .map_err(|denied| unknown(&pod, &seen.pod_name(source), denied))?;
-        let change = known.source().map(|(host, port)| {
-            Ok::<_, Denied>(known.statement(&renamed(seen, host, source)?, port))
-        });
-        let change = change
-            .transpose()?
-            .flatten()
-            .ok_or_else(|| unreadable(&seen.pod_name(like)))?;
-        let mut statements = on_channel(seen, like);
-        statements.extend(moved_semi_sync(seen, ordinal, source).map(|_| plain(SEMI_SYNC_REPLICA)));
-        statements.extend([plain(FROM_HERE), change, plain("START SLAVE")]);
+        statements.push("START SLAVE".to_owned());
+
         Ok(FollowStatements {
             pod,
             statements,
-            has_password: true,
+            has_password: upstream(seen, ordinal).is_none(),
+            awaited_server_id,
         })
     }
 
@@ -246,7 +371,7 @@ impl Hands<'_> {
         let kept = run(
             self.api,
             &pod,
-            self.script(seen, ordinal, "keep")?.as_bytes(),
+            source_script(self.api, seen, ordinal, "keep")?.as_bytes(),
             FOLLOWS,
         )
         .await;
@@ -260,41 +385,91 @@ impl Hands<'_> {
         seen: &Snapshot,
         ordinal: Ordinal,
     ) -> Result<(), Denied> {
-        let known = self.followed(seen, ordinal).await?;
+        let known = read_account(self.api, seen, ordinal).await?;
         known
             .statement("", 0)
             .map(drop)
             .ok_or_else(|| unreadable(&seen.pod_name(ordinal)))
     }
+}
 
-    async fn followed(&self, seen: &Snapshot, ordinal: Ordinal) -> Result<Follows, Denied> {
-        let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
-        follows(self.api, &pod, &self.script(seen, ordinal, "follows")?).await
-    }
-
-    /// Of [`FOLLOW`], ending with one of its functions.
-    fn script(&self, seen: &Snapshot, ordinal: Ordinal, function: &str) -> Result<String, Denied> {
-        let files = seen
-            .members
-            .get(&ordinal)
-            .and_then(|member| member.files.known().ok());
-        let datadir = files.map(|disk| disk.datadir.as_str());
-        let datadir = datadir.ok_or_else(|| {
-            Denied::Lost(format!(
-                "the data directory of {} is unknown now",
-                seen.pod_name(ordinal)
-            ))
+/// Tries the login of every future replica to the new primary, and returns those that fail.
+pub(super) async fn failed_logins(
+    api: &Api,
+    seen: &Snapshot,
+    primary_move: &PrimaryMove,
+) -> Vec<FailedLogin> {
+    let source = primary_move.to;
+    let try_login = async |replica: Ordinal| {
+        let account = read_account(api, seen, account_owner(seen, replica, source)).await;
+        let account = &account.map_err(|denied| FailedLogin {
+            replica,
+            host: seen.pod_name(source),
+            error: LoginError::Unknown(Why::from(denied).to_string()),
         })?;
-        Ok(in_pod::script(
-            self.api,
-            &[
-                ("home", datadir),
-                ("source_file", &source_file(seen, ordinal)),
-            ],
-            &[FOLLOW],
-            function,
+        let login = PlannedLogin {
+            api,
+            seen,
+            replica,
+            source,
+            account,
+        };
+        login.find_host(&primary_move.services).await
+    };
+
+    let logins = join_all(
+        primary_move
+            .future_replicas(seen)
+            .into_iter()
+            .map(try_login),
+    )
+    .await;
+    logins.into_iter().filter_map(Result::err).collect()
+}
+
+/// The server whose replication account `replica` will use: its own, else that of the source, else
+/// that of another replica. A source that was promoted may have kept it in a file.
+fn account_owner(seen: &Snapshot, replica: Ordinal, source: Ordinal) -> Ordinal {
+    let others = seen.expected().map(|(other, _)| other);
+    [replica, source]
+        .into_iter()
+        .chain(others)
+        .find(|other| upstream(seen, *other).is_some())
+        .unwrap_or(source)
+}
+
+async fn read_account(api: &Api, seen: &Snapshot, ordinal: Ordinal) -> Result<Follows, Denied> {
+    let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
+    follows(api, &pod, &source_script(api, seen, ordinal, "follows")?).await
+}
+
+/// Of [`FOLLOW`], ending with one of its functions.
+fn source_script(
+    api: &Api,
+    seen: &Snapshot,
+    ordinal: Ordinal,
+    function: &str,
+) -> Result<String, Denied> {
+    let files = seen
+        .members
+        .get(&ordinal)
+        .and_then(|member| member.files.known().ok());
+    let datadir = files.map(|disk| disk.datadir.as_str());
+    let datadir = datadir.ok_or_else(|| {
+        Denied::Lost(format!(
+            "the data directory of {} is unknown now",
+            seen.pod_name(ordinal)
         ))
-    }
+    })?;
+    Ok(in_pod::script(
+        api,
+        &[
+            ("home", datadir),
+            ("source_file", &source_file(seen, ordinal)),
+        ],
+        &[FOLLOW],
+        function,
+    ))
 }
 
 fn unreadable(pod: &str) -> Denied {
@@ -373,6 +548,39 @@ mod tests {
 
     const FILE: &str = "33\nmysql-bin.000002\n344\ndb-1.db\nrepl\nse'cr\\et\n3306\n2\n1\n/tls/ca.crt\n\n\n\n\n0\n30.000\n\n0\n\n0\n\n\n\n\
                         using_gtid=1\nEND_MARKER\n";
+
+    #[test]
+    fn the_client_logs_in_with_the_tls_options_of_the_replica() {
+        let verifying = FILE.replace("ca.crt\n\n\n\n\n0", "ca.crt\n\n/tls/tls.crt\n\n\n1");
+        let plain = FILE.replace("\n2\n1\n", "\n2\n0\n");
+        for (file, verify, expected) in [
+            (
+                FILE,
+                true,
+                "--user=repl --ssl --skip-ssl-verify-server-cert",
+            ),
+            (
+                &plain,
+                true,
+                "--user=repl --skip-ssl --skip-ssl-verify-server-cert",
+            ),
+            (
+                &verifying,
+                true,
+                "--ssl-cert=/tls/tls.crt --ssl-ca=/tls/ca.crt --ssl --ssl-verify-server-cert",
+            ),
+            (
+                &verifying,
+                false,
+                "--ssl-cert=/tls/tls.crt --ssl --skip-ssl-verify-server-cert",
+            ),
+        ] {
+            let account = Follows(file.as_bytes().to_vec());
+            let (options, password) = account.client_options("db-0.db", verify).unwrap();
+            assert!(options.join(" ").ends_with(expected), "{options:?}");
+            assert_eq!(password, "se'cr\\et");
+        }
+    }
 
     #[test]
     fn another_server_replicates_with_the_same_account() {

@@ -18,6 +18,7 @@ mod relay_log;
 mod routing;
 mod seed;
 mod server;
+mod source_host;
 mod spec;
 mod sst_account;
 mod unflag;

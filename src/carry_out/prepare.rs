@@ -7,6 +7,7 @@ use crate::api::disruption::list_budgets;
 use crate::api::objects::{Scope, get_whole_stateful_set, list_nodes};
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
+use crate::decide::operation::action::Action;
 use crate::decide::operation::beginning::Beginning;
 use crate::decide::operation::goal::Effect;
 use crate::decide::operation::intent::Intent;
@@ -28,6 +29,7 @@ use crate::observe::{Depth, binary_logs, within};
 use crate::process::Pace;
 
 use super::act::Hands;
+use super::follow::failed_logins;
 use super::journal::{Held, Unwritten};
 use super::operation::check_for;
 use super::sst_account;
@@ -135,6 +137,7 @@ impl Preparation<'_> {
                 plan.scorecards = scorecard::scorecards(seen, from, to, activity.as_ref());
                 activity.and_then(|activity| scorecard::busy(seen, from, &activity))
             }
+            Inquiry::ReplicaLogins => Box::pin(self.login_refusal(seen, plan)).await,
             Inquiry::Budgets => {
                 let budgets = list_budgets(self.api, Scope::Namespace(&self.target.namespace));
                 let budgets = Box::pin(within(limit, budgets)).await;
@@ -145,6 +148,15 @@ impl Preparation<'_> {
                     .and_then(|budgets| never_evicted(seen, plan, budgets))
             }
         })
+    }
+
+    /// `None`: the plan has no switchover, or every login has succeeded.
+    async fn login_refusal(&self, seen: &Snapshot, plan: &Plan) -> Option<Refusal> {
+        let primary_move = plan.steps.iter().find_map(|step| match &step.act {
+            Action::BeginPrimaryMove { primary_move } => Some(primary_move),
+            _ => None,
+        })?;
+        primary_move.login_refusal(seen, &failed_logins(self.api, seen, primary_move).await)
     }
 
     /// `None`: the plan makes no server read-only.

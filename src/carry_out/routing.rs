@@ -1,5 +1,7 @@
 //! Moves clients to another server: selectors of Services, labels of pods, and open connections.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use crate::api::PodRef;
@@ -66,6 +68,40 @@ impl Hands<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Adds labels to the pod of `ordinal`, if it is still the one that was seen.
+    pub(super) async fn add_labels(
+        &self,
+        seen: &Snapshot,
+        ordinal: Ordinal,
+        labels: &BTreeMap<String, String>,
+        dry_run: bool,
+    ) -> Result<(), Denied> {
+        let member = seen.members.get(&ordinal);
+        let pod = member
+            .and_then(|member| member.pod.as_ref())
+            .ok_or(Denied::Gone)?;
+
+        let additions = labels.iter().map(|(key, value)| {
+            json!({"op": "add", "path": pointer("/metadata/labels", key), "value": value})
+        });
+        let changes: Value = [json!({"op": "test", "path": "/metadata/uid", "value": pod.uid})]
+            .into_iter()
+            .chain(additions)
+            .collect();
+
+        let namespace = &seen.target.namespace;
+        patch(
+            self.api,
+            Resource::Pods,
+            namespace,
+            &pod.name,
+            &changes,
+            dry_run,
+        )
+        .await
+        .map(drop)
     }
 
     async fn relabel(

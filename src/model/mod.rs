@@ -28,6 +28,7 @@ pub mod quantity;
 pub mod quorum;
 pub mod recovered;
 pub mod replica;
+pub mod replica_login;
 pub mod schedule;
 pub mod secret_key;
 pub mod server;

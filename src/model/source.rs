@@ -162,11 +162,7 @@ impl Host {
     fn of(seen: &Snapshot, host: &str, names: u8) -> Self {
         let host = host.trim_end_matches('.').to_ascii_lowercase();
         let services = seen.objects.services.known();
-        if let Some(service) = services
-            .iter()
-            .flat_map(|all| all.iter())
-            .find(|service| is_at(seen, service, &host))
-        {
+        if let Some(service) = service_at(seen, &host) {
             return Self::behind(seen, service, names);
         }
         if let Some(ordinal) = seen.ordinal_at(&host) {
@@ -227,6 +223,14 @@ impl Host {
             Self::Unknown | Self::Outside => false,
         }
     }
+}
+
+/// The Service that a host name or an address stands for.
+#[must_use]
+pub fn service_at<'a>(seen: &'a Snapshot, host: &str) -> Option<&'a Service> {
+    let host = host.trim_end_matches('.').to_ascii_lowercase();
+    let services = seen.objects.services.known().ok()?;
+    services.iter().find(|service| is_at(seen, service, &host))
 }
 
 fn is_at(seen: &Snapshot, service: &Service, host: &str) -> bool {

@@ -8,6 +8,9 @@ use crate::model::kubernetes as model;
 
 use super::{Condition, Metadata};
 
+const REVISION_LABEL: &str = "controller-revision-hash";
+const CONTROLLER_LABELS: [&str; 3] = [REVISION_LABEL, model::POD_NAME, model::POD_INDEX];
+
 #[derive(Deserialize)]
 pub(in crate::api) struct Pod {
     metadata: Metadata,
@@ -208,7 +211,13 @@ impl Pod {
                 .labels
                 .iter()
                 .find_map(|(key, value)| model::RoleLabel::read(key, value)),
-            revision: metadata.labels.get("controller-revision-hash").cloned(),
+            revision: metadata.labels.get(REVISION_LABEL).cloned(),
+            labels: metadata
+                .labels
+                .iter()
+                .filter(|(key, _)| !CONTROLLER_LABELS.contains(&key.as_str()))
+                .map(|(key, value)| (key.clone(), value.clone()))
+                .collect(),
             containers: containers(spec.containers, status.container_statuses),
             init_containers: containers(spec.init_containers, status.init_container_statuses),
             claims: claims.collect(),

@@ -89,7 +89,12 @@ impl Run<'_> {
                 .as_ref()
                 .map_or(0, |operation| operation.plan.steps.len())
                 .max(plan.steps.len());
-            for (number, step) in (total + 1 - plan.steps.len()..).zip(steps) {
+            // A correction is planned alone, but keeps the number that it had when it was confirmed.
+            let mut confirmed = held.journal.current.iter().flat_map(|it| &it.plan.steps);
+            let first = confirmed
+                .position(|step| step.unasked && step.id == steps[0].id && plan.steps.len() == 1)
+                .map_or(total + 1 - plan.steps.len(), |index| index + 1);
+            for (number, step) in (first..).zip(steps) {
                 tell(&OperationEvent::Begins {
                     number,
                     total,

@@ -12,7 +12,7 @@ use crate::api::writes::Denied;
 use crate::carry_out::act::Hands;
 use crate::carry_out::drain::release;
 use crate::carry_out::events::disable;
-use crate::carry_out::follow::{FollowStatements, promotion};
+use crate::carry_out::follow::{FollowStatements, LoginCheck, promotion};
 use crate::carry_out::journal::Held;
 use crate::carry_out::relay_log;
 use crate::carry_out::server::{BRIEFLY, Connection, READ_ONLY_DELAY};
@@ -63,9 +63,13 @@ impl Run<'_> {
         tell: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> Result<Result<Learned, Denied>, OperationEnd> {
         let hands = self.hands(held);
-        let mut servers = match SwitchConnections::open(&hands, seen, primary_move, |ordinal| {
-            !primary_move.is_away(seen, ordinal)
-        })
+        let mut servers = match SwitchConnections::open(
+            &hands,
+            seen,
+            primary_move,
+            LoginCheck::Required,
+            |ordinal| !primary_move.is_away(seen, ordinal),
+        )
         .await
         {
             Ok(servers) => servers,
@@ -116,7 +120,8 @@ impl Run<'_> {
                 None => Ok(()),
             }
         };
-        let opening = SwitchConnections::open(&hands, seen, primary_move, responds);
+        let opening =
+            SwitchConnections::open(&hands, seen, primary_move, LoginCheck::BestEffort, responds);
         let all = async {
             tokio::join!(
                 Box::pin(fencing),
@@ -222,6 +227,7 @@ impl SwitchConnections {
         hands: &Hands<'_>,
         seen: &Snapshot,
         primary_move: &PrimaryMove,
+        check: LoginCheck,
         which: impl Fn(Ordinal) -> bool,
     ) -> Result<Self, Denied> {
         let (old, new) = (primary_move.from, primary_move.to);
@@ -232,7 +238,11 @@ impl SwitchConnections {
         let ready = all.map(async |ordinal| {
             let following = async {
                 if primary_move.attaches(ordinal) {
-                    hands.following(seen, ordinal, new).await.map(Some)
+                    let services = &primary_move.services;
+                    hands
+                        .following(seen, (ordinal, new), services, check)
+                        .await
+                        .map(Some)
                 } else {
                     Ok(None)
                 }
@@ -347,7 +357,16 @@ impl SwitchConnections {
             (primary_move.from, primary_move.to),
             false,
         );
-        if tokio::try_join!(self.told_to_follow(), led).is_err() {
+        let is_changed = if self
+            .followings
+            .values()
+            .any(FollowStatements::awaits_service)
+        {
+            led.await.is_ok() && self.told_to_follow().await.is_ok()
+        } else {
+            tokio::try_join!(self.told_to_follow(), led).is_ok()
+        };
+        if !is_changed {
             return false;
         }
         let until = Instant::now() + FOLLOWS;

@@ -10,13 +10,14 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::secret::with_password;
 use crate::carry_out::journal::Held;
-use crate::carry_out::operation::{OperationEnd, OperationEvent, Run};
+use crate::carry_out::operation::{OperationEnd, OperationEvent, Run, check};
 use crate::cli::Request;
 use crate::cli::write::Write;
 use crate::commands::backup::save_errant;
 use crate::commands::cluster::changed_target;
-use crate::decide::operation::journal::Holder;
+use crate::decide::operation::journal::{Holder, Operation};
 use crate::decide::operation::plan::Plan;
+use crate::decide::operation::switchover::outcome::writable_servers;
 use crate::decide::operation::task::Task;
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::names::{Ordinal, Target};
@@ -245,9 +246,40 @@ pub async fn carry_out(
     {
         return answer;
     }
+    let writers = Box::pin(writers_at_end(&run, operation, &end)).await;
     match end {
-        OperationEnd::Failed(failure) => Err(told.failed(failure, held.journal.current.as_ref())),
-        end => Ok(told.ended(end, operation, &held.journal)),
+        OperationEnd::Failed(failure) => {
+            let failure = told.failed(failure, held.journal.current.as_ref());
+            Err(match writers {
+                Some(writers) => failure.and(&writers.replacen("No ", "no ", 1)),
+                None => failure,
+            })
+        }
+        end => Ok(told
+            .ended(end, operation, &held.journal)
+            .with_state(writers.as_deref())),
+    }
+}
+
+/// Which server accepts writes at the end of an operation that moves the primary, read from the
+/// servers.
+async fn writers_at_end(
+    run: &Run<'_>,
+    operation: &Operation,
+    end: &OperationEnd,
+) -> Option<String> {
+    if !operation.moves_primary() {
+        return None;
+    }
+    if let OperationEnd::Done { seen, .. } = end {
+        return writable_servers(seen);
+    }
+
+    match check(run.api, run.target, run.depth, None).await {
+        Ok(seen) => writable_servers(&seen),
+        Err(_) => {
+            Some("No server could be queried, so it is unknown which one accepts writes".to_owned())
+        }
     }
 }
 

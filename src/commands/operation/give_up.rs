@@ -9,7 +9,9 @@ use crate::cli::Request;
 use crate::cli::operation::Going;
 use crate::cli::write::DryRun;
 use crate::decide::operation::give_up::by_hand;
+use crate::decide::operation::journal::Operation;
 use crate::decide::operation::resumption::held_by;
+use crate::decide::operation::switchover::outcome::writable_servers;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::output::Printer;
@@ -92,7 +94,9 @@ async fn unlock(
     found
         .give_up(api, target, &desk.holder.who, desk.process.clock.now())
         .await?;
-    Ok(told.given_up(left, false))
+    let writers =
+        writable_servers(&seen).filter(|_| operation.is_some_and(Operation::moves_primary));
+    Ok(told.given_up(left, false).with_state(writers.as_deref()))
 }
 
 /// Whether the operation does not change for as long as a heartbeat may stop (safety E1).

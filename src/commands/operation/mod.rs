@@ -20,6 +20,7 @@ use crate::decide::operation::goal::Goal;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::journal::{Holder, Operation};
 use crate::decide::operation::resumption::{held_by, unfinished};
+use crate::decide::operation::switchover::outcome::writable_servers;
 use crate::decide::operation::upgrade::UpgradeRequest;
 use crate::decide::volumes::prune::autoscaled;
 use crate::failure::{Exit, Failure};
@@ -139,7 +140,9 @@ async fn resume(
             if desk.write.dry_run == DryRun::None {
                 held.drop_if_yielding().await;
             }
-            return Ok(told.refused(&refusal, held.journal.current.is_some()));
+            let writers = writable_servers(&seen).filter(|_| operation.moves_primary());
+            let refused = told.refused(&refusal, held.journal.current.is_some());
+            return Ok(refused.with_state(writers.as_deref()));
         }
     };
     let told = told.about(&operation.task);

@@ -245,6 +245,11 @@ pub enum Action {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         label: Option<RoleLabel>,
     },
+    /// Adds labels to a pod.
+    Label {
+        ordinal: Ordinal,
+        labels: BTreeMap<String, String>,
+    },
     /// Has a replica apply its relay log, and waits some seconds for that.
     Apply { ordinal: Ordinal },
     /// Ends a server's own replication and makes it writable.
@@ -463,7 +468,7 @@ impl Action {
             | Self::Seal {
                 read_only: false, ..
             } => AWAITED,
-            Self::Lead { .. } => Nature {
+            Self::Lead { .. } | Self::Label { .. } => Nature {
                 tested: true,
                 repeatable: false,
                 ..AWAITED

@@ -21,9 +21,9 @@ use crate::model::topology::{Primary, Topology, all_chains_end_in};
 
 use super::action::{Action, Range};
 use super::gates::{galera, leaving, together_or_arbitrated};
-use super::manager;
 use super::manager::primary::waits_again;
 use super::plan::{Refusal, Step};
+use super::restarted_primary::replica_correction;
 use super::writable::starts_writable;
 
 /// How long a pod may take to start and catch up: an SST copies all data.
@@ -275,58 +275,13 @@ impl Formation {
             .map(|reason| format!("{}: {}", seen.pod_name(ordinal), reason.text))
     }
 
-    /// A restarted primary that is read-only, as its configuration says: it is made writable again if all others still replicate from it.
-    fn opening(self, seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Step> {
-        let Self::Replication {
-            primary,
-            writable: true,
-        } = self
-        else {
-            return None;
-        };
-        // If it was not restarted, another client made it read-only, perhaps for a switchover.
-        if !restarted(&primary) {
-            return None;
-        }
-        if manager::sets_roles(seen) {
-            return None;
-        }
-        lead_to(seen, primary).ok()?;
-        server(seen, primary).filter(|server| server.read_only && server.channels.is_empty())?;
-        let other = |(ordinal, _): &(Ordinal, _)| *ordinal != primary;
-        let apart = |(ordinal, _)| {
-            server(seen, ordinal).is_none_or(|server| !server.read_only)
-                || follows(seen, ordinal, primary).is_err()
-                || keeps_up(seen, ordinal, LAG).is_err()
-        };
-        (!seen.expected().filter(other).any(apart)).then(|| make_writable(seen, primary))
-    }
-
-    /// Corrects what the restart of a pod or a switchover has left: the same for an upgrade and a restart.
+    /// Corrects what the restart of a replica or a switchover has left: the same for an upgrade and
+    /// a restart.
     #[must_use]
     pub fn corrected(self, seen: &Snapshot, restarted: impl Fn(&Ordinal) -> bool) -> Option<Step> {
-        let opening = self.opening(seen, &restarted);
-        opening
+        replica_correction(seen, self, &restarted)
             .or_else(|| self.closing(seen, &restarted))
             .or_else(|| waits_again(seen))
-    }
-
-    /// The same as a forecast: the options of its server show whether it starts read-only.
-    #[must_use]
-    pub fn will_make_writable(self, seen: &Snapshot) -> Option<Step> {
-        let Self::Replication {
-            primary,
-            writable: true,
-        } = self
-        else {
-            return None;
-        };
-        if manager::sets_roles(seen) {
-            return None;
-        }
-        let files = seen.members.get(&primary)?.files.known().ok();
-        (files.and_then(|disk| disk.starts_read_only) != Some(false))
-            .then(|| make_writable(seen, primary))
     }
 }
 
@@ -521,10 +476,9 @@ pub(super) fn leads(seen: &Snapshot, primary: Ordinal, writable: bool) -> Result
         Some(server) if !server.channels.is_empty() => Err(format!(
             "the primary {name} replicates from another server now"
         )),
-        Some(server) if server.read_only == writable => Err(format!(
-            "the primary {name} is {}",
-            if writable { "read-only" } else { "writable" }
-        )),
+        Some(server) if server.read_only && writable => {
+            Err(format!("the primary {name} is read-only"))
+        }
         Some(_) => Ok(()),
     }
 }

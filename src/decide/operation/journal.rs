@@ -117,6 +117,12 @@ impl Operation {
         self.task.settled(seen, &self.memo, &self.begun)
     }
 
+    /// Whether it is a switchover or a failover, or is in the middle of one.
+    #[must_use]
+    pub fn moves_primary(&self) -> bool {
+        matches!(self.task, Task::Switchover(_)) || self.task.primary_move().is_some()
+    }
+
     /// Whether clients cannot write during a part of it.
     #[must_use]
     pub fn holds_writes(&self) -> bool {

@@ -167,6 +167,8 @@ pub enum Inquiry {
     Statements(Ordinal),
     /// The same for the scorecards: what clients are doing on the primary `from`, which `to` is to replace.
     Activity { from: Ordinal, to: Ordinal },
+    /// Whether the future replicas can log in to the server that the plan promotes.
+    ReplicaLogins,
     /// Which evictions are allowed.
     Budgets,
 }

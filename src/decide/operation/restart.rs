@@ -17,14 +17,15 @@ use crate::model::topology::{Primary, Topology};
 use super::action::Action;
 use super::beginning::Beginning;
 use super::departure::heeded;
-use super::formation::{BACK, Formation, does_not_start, lead_to, make_writable, server};
+use super::formation::{BACK, Formation, does_not_start, server};
 use super::gates::{bootstrapped_apart, changed_outside, wait};
 use super::learned::Learned;
-use super::manager;
 use super::manager::steering::{is_unread, unread};
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
+use super::pod_labels::PodLabels;
 use super::procedure::{Completion, Inquiry, Procedure};
+use super::restarted_primary::{RestartedPrimary, single_writer, still_read_only_note};
 use super::stopped::Stopped;
 use super::writable;
 
@@ -37,6 +38,41 @@ pub struct Restart {
     /// The pod that the user named. `None`: all.
     pub only: Option<Ordinal>,
     pub formation: Formation,
+    /// The only server, if it accepted writes when the operation began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub single_writer: Option<Ordinal>,
+    #[serde(default, skip_serializing_if = "PodLabels::is_empty")]
+    pub labels: PodLabels,
+}
+
+impl Restart {
+    fn primary(&self, seen: &Snapshot) -> Option<RestartedPrimary> {
+        RestartedPrimary::of(seen, self.formation, self.single_writer)
+    }
+
+    /// The primary, once its old pod is being deleted. If it is read-only before that, another
+    /// client has made it so, perhaps for a switchover.
+    fn restarted_primary(&self, seen: &Snapshot) -> Option<RestartedPrimary> {
+        let primary = self.primary(seen)?;
+        let old_uid = self.pods.get(&primary.0)?;
+        let pod = seen
+            .members
+            .get(&primary.0)
+            .and_then(|member| member.pod.as_ref());
+
+        pod.is_none_or(|pod| pod.uid != *old_uid || pod.deletion.is_some())
+            .then_some(primary)
+    }
+
+    /// The steps that give the replaced pods back what they had.
+    fn corrections(&self, seen: &Snapshot) -> Vec<Step> {
+        let mut steps = self.labels.corrections(seen);
+        steps.extend(
+            self.restarted_primary(seen)
+                .and_then(|primary| primary.correction(seen)),
+        );
+        steps
+    }
 }
 
 /// `only`: the pod that the user names.
@@ -86,6 +122,8 @@ pub(super) fn begin(only: Option<Ordinal>, seen: &Snapshot) -> Result<Beginning<
             pods,
             only,
             formation,
+            single_writer: single_writer(seen, formation),
+            labels: PodLabels::of(seen),
         },
     ))
 }
@@ -184,18 +222,39 @@ impl Procedure for Restart {
         ))
     }
 
-    /// Restarts are not reverted, but a restarted primary is made writable again, as before (safety E5).
+    /// Restarts are not reverted, but the replaced pods get back what they had (safety E5).
     fn back(&self, seen: &Snapshot, _memo: &Memo, _begun: &[Begun]) -> Decision {
-        let due = due(seen, self);
-        let restarted =
-            |ordinal: &Ordinal| self.pods.contains_key(ordinal) && !due.contains(ordinal);
-        match self.formation {
-            Formation::Replication {
-                primary,
-                writable: true,
-            } if restarted(&primary) && !manager::sets_roles(seen) => reopened(seen, primary),
-            _ => Decision::Done,
-        }
+        self.labels
+            .plan_abort(seen)
+            .or_else(|| self.restarted_primary(seen)?.plan_abort(seen))
+            .unwrap_or(Decision::Done)
+    }
+
+    fn called_off(&self, seen: &Snapshot, _begun: &[Begun]) -> Vec<Step> {
+        self.corrections(seen)
+    }
+
+    fn left_closed(&self, seen: &Snapshot, _begun: &[Begun]) -> Option<String> {
+        let primary = self.restarted_primary(seen);
+        primary
+            .and_then(|primary| primary.warning(seen))
+            .or_else(|| self.labels.warning(seen))
+    }
+
+    fn holds_writes(&self) -> bool {
+        self.formation.primary().is_some()
+            || self.single_writer.is_some()
+            || !self.labels.is_empty()
+    }
+
+    fn notices(&mut self, seen: &Snapshot) {
+        self.labels.update(seen);
+    }
+
+    fn remarks(&self, seen: &Snapshot) -> Vec<String> {
+        still_read_only_note(seen, self.formation)
+            .into_iter()
+            .collect()
     }
 
     fn confirmed(
@@ -204,7 +263,8 @@ impl Procedure for Restart {
         second: &Snapshot,
         _aborting: bool,
     ) -> Result<(), String> {
-        if mends_primary(second, self) {
+        // Replicas may be unable to catch up until the primary has its label.
+        if mends_primary(second, self) || !self.corrections(second).is_empty() {
             Ok(())
         } else {
             self.formation.confirmed(first, second)
@@ -253,7 +313,8 @@ fn decide(seen: &Snapshot, memo: &Memo, restart: &Restart) -> Result<Decision, W
     if let Some(refusal) = bootstrapped_apart(seen, restarted) {
         return Ok(Decision::Refuse(refusal));
     }
-    if let Some(step) = restart.formation.corrected(seen, restarted) {
+    let correction = restart.corrections(seen).into_iter().next();
+    if let Some(step) = correction.or_else(|| restart.formation.corrected(seen, restarted)) {
         return Ok(Decision::Go(Plan {
             steps: vec![step],
             ..Plan::default()
@@ -281,9 +342,11 @@ fn decide(seen: &Snapshot, memo: &Memo, restart: &Restart) -> Result<Decision, W
         }
         left.retain(|other| other != ordinal);
         steps.push(step(seen, *ordinal, restart, broken.contains(ordinal)));
-        if restart.formation.primary() == Some(*ordinal) {
-            steps.extend(restart.formation.will_make_writable(seen));
-        }
+        steps.extend(restart.labels.forecast(seen, *ordinal));
+        let primary = restart
+            .primary(seen)
+            .filter(|primary| primary.0 == *ordinal);
+        steps.extend(primary.map(|primary| primary.forecast(seen)));
     }
     let notes = restart
         .formation
@@ -301,25 +364,6 @@ fn decide(seen: &Snapshot, memo: &Memo, restart: &Restart) -> Result<Decision, W
         }),
         &due,
     ))
-}
-
-/// Makes a restarted primary writable, unless another server is the primary by now.
-fn reopened(seen: &Snapshot, primary: Ordinal) -> Decision {
-    let open = |(ordinal, _)| server(seen, ordinal).is_some_and(|server| !server.read_only);
-    if lead_to(seen, primary).is_err() || seen.expected().any(open) {
-        return Decision::Done;
-    }
-    match server(seen, primary) {
-        None => wait(
-            format!("{} does not respond yet", seen.pod_name(primary)),
-            BACK,
-        ),
-        Some(server) if server.channels.is_empty() => Decision::Go(Plan {
-            steps: vec![make_writable(seen, primary)],
-            ..Plan::default()
-        }),
-        Some(_) => Decision::Done,
-    }
 }
 
 /// The pods that were not replaced yet, the highest ordinal first, the primary last.

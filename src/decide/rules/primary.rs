@@ -100,4 +100,13 @@ A rebuild would delete those rows. No flag overrides this check.
 
 Make sure that this server is not the one that your applications use. Then make it read-only with the printed command, and run `rebuild` \
 again: it names the transactions that only this server has before it deletes them.";
+
+    LOGIN_FAILS = "MDB812", Error, "A server could not replicate from the new primary",
+    "Before writes stop, the client in the pod of each future replica, the old primary included, logs in to the new primary with the \
+replication account and its TLS options. One of these logins failed, so that server would get no more transactions after the switchover.
+
+For a TLS error, every DNS name of the pod was tried, and the Service through which the replicas connect now. Add a name such as \
+`*.SERVICE` for the headless Service to the certificate, and run `FLUSH SSL` on each server. If access is denied, the account may exist on \
+the old primary only, or for some addresses only: create it on the primary for all pods, with `GRANT REPLICATION SLAVE`, so that it \
+replicates. Without a connection, check the NetworkPolicies: every pod must reach every other one.";
 }

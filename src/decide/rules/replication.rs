@@ -214,7 +214,8 @@ long as it is the only one. After a failover it is not: the old primary then ret
 accepts writes of clients that still reach it (seen on 10.11).
 
 Before you promote another server, make sure that this one cannot return writable: set `read_only=1` in its configuration, or prevent its \
-pod from starting.";
+pod from starting. With that setting, `kubectl mariadb restart` and `upgrade` make it writable again after its restart. After any other \
+restart, `status` prints the command that does.";
 
     NOT_A_CANDIDATE = "MDB345", Warning, "A replica cannot be promoted: its binary log is off or incomplete",
     "`log_bin` or `log_slave_updates` is OFF on this replica. If it were promoted, the others could not continue from it, because the \

@@ -28,6 +28,7 @@ use super::rules;
 use scene::{Scene, list};
 
 pub(in crate::decide) use kubernetes::before;
+pub(in crate::decide) use replication::gtids::lost as lost_by_primary;
 pub use unmade::of_unmade;
 
 /// The state of a cluster, in one word.

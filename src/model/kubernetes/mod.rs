@@ -195,6 +195,9 @@ pub struct Layout {
     /// The only node on which a pod can run: the template names it, or there is no other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+    /// The labels of the template.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pod_labels: BTreeMap<String, String>,
 }
 
 impl Layout {

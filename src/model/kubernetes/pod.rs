@@ -1,5 +1,7 @@
 //! Pods and their containers.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +38,9 @@ pub struct Pod {
     pub revision: Option<String>,
     /// The role in a label: only a hint, which may be wrong.
     pub role: Option<RoleLabel>,
+    /// Its labels, except those that the StatefulSet controller sets.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
     pub containers: Vec<Container>,
     pub init_containers: Vec<Container>,
     /// Names of the PVCs that it mounts.

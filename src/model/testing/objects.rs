@@ -31,6 +31,7 @@ pub(crate) fn pod(ordinal: u32) -> Pod {
         reason: None,
         revision: Some("db-6b7f".to_owned()),
         role: None,
+        labels: BTreeMap::new(),
         containers: vec![Container {
             name: "mariadb".to_owned(),
             image: "mariadb:10.11".to_owned(),
@@ -92,6 +93,7 @@ pub(crate) fn stateful_set(replicas: u32) -> StatefulSet {
             startup_probe: None,
             liveness_probe: None,
             proxied: false,
+            pod_labels: BTreeMap::new(),
             node: None,
         },
     }

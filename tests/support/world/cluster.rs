@@ -104,6 +104,10 @@ pub struct Member {
     pub killed: bool,
     /// The `read_only` of its configuration; `None`: that is not visible, and it starts read-only.
     pub starts_read_only: Option<bool>,
+    /// The same of its next pod, if the configuration was changed since this one started.
+    pub next_starts_read_only: Option<bool>,
+    /// The label `role`, which was added to the pod and is lost with it.
+    pub role: Option<String>,
     /// The node whose disk holds its volume, as the scheduler wrote it.
     pub claim_node: Option<&'static str>,
     /// How often its pod, and its PVC, were recreated.
@@ -130,6 +134,8 @@ impl Member {
             has_claim: true,
             killed: false,
             starts_read_only: None,
+            next_starts_read_only: None,
+            role: None,
             claim_node: None,
             remade: 0,
             claims_remade: 0,

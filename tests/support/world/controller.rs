@@ -178,6 +178,8 @@ impl Cluster {
             let member = self.member(ordinal);
             member.pod = Pod::Absent;
             member.remade += 1;
+            member.role = None;
+            member.starts_read_only = member.next_starts_read_only.or(member.starts_read_only);
             // Kubernetes keeps a PVC as long as its pod exists.
             if std::mem::take(&mut member.claim_deleted) {
                 member.has_claim = false;
@@ -378,8 +380,13 @@ pub(super) fn apply(object: &mut Value, operations: &Value) -> Option<()> {
         .iter()
         .filter(|operation| operation["op"] == "test")
         .count();
+    // JSON Patch cannot test that a label is absent.
+    let only_labels = operations.as_array().unwrap().iter().all(|operation| {
+        let path = operation["path"].as_str().unwrap();
+        operation["op"] == "test" || path.starts_with("/metadata/labels/")
+    });
     assert!(
-        tests >= 2,
+        tests >= 2 || (tests == 1 && only_labels),
         "a change must test what it was made for: {operations}"
     );
     let operations: json_patch::Patch = serde_json::from_value(operations.clone()).unwrap();

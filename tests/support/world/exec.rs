@@ -106,6 +106,12 @@ impl Shared {
         if script.last().is_some_and(|line| line == "load") {
             return self.load(exec, cluster, script).await;
         }
+        if script
+            .last()
+            .is_some_and(|line| line.starts_with("try_source "))
+        {
+            return self.try_source(exec, cluster, ordinal, &script).await;
+        }
         if client::is_started_by(&script) {
             return client::run(self, exec, cluster, ordinal, script).await;
         }

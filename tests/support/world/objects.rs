@@ -132,6 +132,9 @@ impl Cluster {
                 "phase": phase, "podIP": node.then(|| self.ip(ordinal)), "conditions": conditions, "containerStatuses": statuses,
             },
         });
+        if let Some(role) = &member.role {
+            object["metadata"]["labels"]["role"] = json!(role);
+        }
         self.put_on_containers(ordinal, &mut object);
         Some(object)
     }

@@ -30,6 +30,10 @@ pub struct Seeding {
     pub error: Option<(u32, &'static str)>,
     /// The configuration does not start them read-only.
     pub open: bool,
+    /// The ordinals from whose pods the replication account cannot log in.
+    pub denied_clients: BTreeSet<u32>,
+    /// Replicas verify certificates, which name the pods in this domain only.
+    pub certified_domain: Option<&'static str>,
 }
 
 /// The replication password of the donor. It must never be seen anywhere.
@@ -158,6 +162,8 @@ impl Cluster {
         let mut object = self.pod_object(ordinal)?;
         super::controller::apply(&mut object, operations)?;
         if !dry_run {
+            let role = object["metadata"]["labels"]["role"].as_str();
+            self.member(ordinal).role = role.map(str::to_owned);
             let parks = object["metadata"]["finalizers"]
                 .as_array()
                 .is_some_and(|names| !names.is_empty());
@@ -191,7 +197,8 @@ fn master_info(cluster: &Cluster, ordinal: u32) -> Option<String> {
         "3306",
         "2",
     ];
-    let encrypted = ["0", "", "", "", "", "", "0"];
+    let tls = cluster.seeding.certified_domain.map_or("0", |_| "1");
+    let encrypted = [tls, "", "", "", "", "", tls];
     let rest = ["30.000", "", "0", "", "0", "", ""];
     let end = [
         "using_gtid=2",
@@ -248,6 +255,44 @@ impl Shared {
             cluster.seeding.kept.insert(ordinal, file);
         }
         exec.stdout("kubectl-mariadb: done\n").await;
+        exec.exit(0).await;
+    }
+
+    /// In the container of a future replica: a login with the replication account.
+    pub(super) async fn try_source(
+        self,
+        mut exec: Exec,
+        set: String,
+        ordinal: u32,
+        script: &[String],
+    ) {
+        assert!(script.contains(&format!("password='{SECRET}'")));
+        let (_, host) = script.last().unwrap().split_once("'--host=").unwrap();
+        let (host, options) = host.split_once('\'').unwrap();
+        let (pod, domain) = host.split_at(host.find('.').unwrap());
+        let source: u32 = pod.rsplit('-').next().unwrap().parse().unwrap();
+
+        let output = {
+            let mut world = self.peek();
+            let cluster = world.cluster(&set);
+            let is_certified = cluster
+                .seeding
+                .certified_domain
+                .is_none_or(|own| own == domain);
+            if !is_certified && options.contains("'--ssl-verify-server-cert'") {
+                "ERROR 2026 (HY000): TLS/SSL error: Hostname verification failed".to_owned()
+            } else if cluster.seeding.denied_clients.contains(&ordinal) {
+                format!(
+                    "ERROR 1045 (28000): Access denied for user 'repl'@'{}'",
+                    cluster.ip(ordinal)
+                )
+            } else {
+                let id = cluster.as_replication().server_id_of(source);
+                format!("server_id\t{id}\nGRANT REPLICATION SLAVE ON *.* TO `repl`@`%`")
+            }
+        };
+        exec.stdout(format!("{output}\nkubectl-mariadb: done\n"))
+            .await;
         exec.exit(0).await;
     }
 

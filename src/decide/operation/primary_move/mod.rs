@@ -8,6 +8,7 @@
 mod back;
 #[cfg(test)]
 mod habits_tests;
+pub mod logins;
 mod obstacle;
 pub mod routing;
 #[cfg(test)]
@@ -22,7 +23,7 @@ use crate::model::names::Ordinal;
 use crate::model::replica::{Channel, IoThread};
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
-use crate::model::source::{Source, source_of};
+use crate::model::source::{Source, service_at, source_of};
 
 use super::action::{Action, PrimaryMove, SemiSyncWait};
 use super::formation::server;
@@ -225,7 +226,7 @@ impl PrimaryMove {
     pub fn begun(&self, seen: &Snapshot) -> Step {
         let (old, new) = (seen.pod_name(self.from), seen.pod_name(self.to));
         let say = format!(
-            "check that {new} can replace {old} as the primary: the others need its replication account"
+            "note in the journal that {new} is to replace {old}; the others can log in to {new} as replicas"
         );
         Step::new(
             format!("hand over to {new}"),
@@ -260,13 +261,15 @@ impl PrimaryMove {
             (_, false) if old.read_only => self.all_have_it(seen, old)?,
             (_, false) => steps.push(make_read_only(seen, self.from)),
         }
+        let mut lead = self.lead(seen)?;
+        steps.extend(lead.take_if(|_| self.replicates_through_service(seen)));
         let (follows, pending) = self.followers(seen)?;
         if !follows.is_empty() {
             steps.push(self.follow(seen, follows));
         } else if let Some(why) = pending.filter(|_| steps.is_empty() && !is_writable(new)) {
             return Err(why);
         }
-        steps.extend(self.lead(seen)?);
+        steps.extend(lead);
         if is_writable(new) {
             if let Some(errant) = written_alone(old, new) {
                 let (old, new) = (seen.pod_name(self.from), seen.pod_name(self.to));
@@ -484,7 +487,7 @@ pub fn following(seen: &Snapshot, ordinal: Ordinal, source: Ordinal) -> Followin
         .into_iter()
         .flat_map(|server| &server.channels);
     let channel = channels.find(|channel| source_of(seen, ordinal, channel) == Source::Pod(source));
-    match channel.filter(|channel| !was_stopped(channel)) {
+    match channel.filter(|channel| !was_stopped(channel) && !has_reached_itself(seen, channel)) {
         None => Following::No,
         Some(channel) if channel.runs() => Following::Yes,
         Some(channel) => {
@@ -495,6 +498,18 @@ pub fn following(seen: &Snapshot, ordinal: Ordinal, source: Ordinal) -> Followin
             ))
         }
     }
+}
+
+/// Whether the IO thread has stopped because a Service, which is moved with a delay, still led to
+/// the replica itself.
+fn has_reached_itself(seen: &Snapshot, channel: &Channel) -> bool {
+    const SAME_SERVER_ID: u32 = 1593;
+    let error = channel
+        .io_error
+        .as_ref()
+        .filter(|_| channel.io == IoThread::No);
+    error.is_some_and(|error| error.code == SAME_SERVER_ID)
+        && service_at(seen, &channel.source_host).is_some()
 }
 
 fn was_stopped(channel: &Channel) -> bool {

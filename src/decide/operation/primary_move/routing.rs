@@ -301,7 +301,7 @@ impl PrimaryMove {
         }
         if let Some(RoleLabel { key, value, .. }) = &self.label {
             note.push(format!(
-                "{new} loses the label {key}={value} when its pod is replaced."
+                "{new} loses the label {key}={value} when anything but this plugin replaces its pod."
             ));
         }
         let stays = |service: &&Service| match &service.external_name {

@@ -14,6 +14,7 @@ use crate::decide::operation::learned::Learned;
 use crate::decide::operation::manager;
 use crate::decide::operation::memo::Memo;
 use crate::decide::operation::plan::{Begun, Decision, Loss, Plan, Refusal, Step};
+use crate::decide::operation::pod_labels::PodLabels;
 use crate::decide::operation::primary_move::{Following, following, incomplete};
 use crate::decide::operation::procedure::{Completion, Procedure};
 use crate::decide::operation::scale::gives;
@@ -48,6 +49,8 @@ pub struct Renewed {
     /// The copy has replaced the old data.
     #[serde(default)]
     pub placed: bool,
+    #[serde(default, skip_serializing_if = "PodLabels::is_empty")]
+    pub labels: PodLabels,
 }
 
 /// `None`: this is no replicating set.
@@ -107,6 +110,7 @@ fn renewed(
             lost,
             copied: false,
             placed: false,
+            labels: PodLabels::of(seen),
         })
     }))
 }
@@ -375,6 +379,10 @@ impl Procedure for Renewed {
         back(seen, self, begun)
     }
 
+    fn notices(&mut self, seen: &Snapshot) {
+        self.labels.update(seen);
+    }
+
     fn pod(&self) -> Option<Ordinal> {
         Some(self.ordinal)
     }
@@ -454,6 +462,7 @@ fn decide(seen: &Snapshot, renewed: &Renewed) -> Result<Decision, Why> {
         renewed,
         "on the copy, and wait until it has caught up",
     ));
+    steps.extend(renewed.labels.forecast(seen, ordinal));
     Ok(Decision::Go(Plan {
         steps,
         losses,
@@ -609,7 +618,8 @@ fn started(seen: &Snapshot, renewed: &Renewed) -> Decision {
         Following::Waits(why) => wait(why, BACK),
         Following::Yes => match keeps_up(seen, ordinal, LAG) {
             Err(why) => wait(why, BACK),
-            Ok(()) => Decision::Done,
+            // Only now may Services send clients to it.
+            Ok(()) => Decision::Done.then(renewed.labels.corrections(seen)),
         },
     }
 }
@@ -640,7 +650,7 @@ fn back(seen: &Snapshot, renewed: &Renewed, steps: &[Begun]) -> Decision {
         steps.push(start(seen, renewed, "again, on its old data"));
     }
     if steps.is_empty() {
-        Decision::Done
+        renewed.labels.plan_abort(seen).unwrap_or(Decision::Done)
     } else {
         Decision::Go(Plan {
             steps,

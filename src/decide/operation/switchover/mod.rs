@@ -6,6 +6,7 @@
 
 mod candidates;
 pub mod failover;
+pub mod outcome;
 pub(super) mod refusals;
 pub mod scorecard;
 mod settlement;
@@ -451,6 +452,7 @@ impl Procedure for Switchover {
                 from: self.from,
                 to: self.to,
             }))
+            .chain(self.failed.is_none().then_some(Inquiry::ReplicaLogins))
             .collect()
     }
 

@@ -30,8 +30,10 @@ use super::learned::{Learned, Tried};
 use super::manager::steering::{PASS, is_unread, unread};
 use super::memo::Memo;
 use super::plan::{Begun, Decision, Plan, Refusal, Step};
+use super::pod_labels::PodLabels;
 use super::primary_move::AWAITED;
 use super::procedure::{Completion, Inquiry, Procedure};
+use super::restarted_primary::{RestartedPrimary, single_writer, still_read_only_note};
 use super::stopped::Stopped;
 
 use super::manager::rollout::{held_back, not_passed_on};
@@ -73,9 +75,31 @@ pub struct Upgrade {
     /// Members whose system tables were converted.
     #[serde(default)]
     pub converted: BTreeSet<Ordinal>,
+    /// The only server, if it accepted writes when the operation began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub single_writer: Option<Ordinal>,
+    #[serde(default, skip_serializing_if = "PodLabels::is_empty")]
+    pub labels: PodLabels,
 }
 
 impl Upgrade {
+    fn primary(&self, seen: &Snapshot) -> Option<RestartedPrimary> {
+        RestartedPrimary::of(seen, self.formation, self.single_writer)
+    }
+
+    /// The primary, once the partition has released its pod, or the pod was replaced. During a
+    /// switchover it is read-only on purpose.
+    fn restarted_primary(&self, seen: &Snapshot, begun: &[Begun]) -> Option<RestartedPrimary> {
+        let primary = self.primary(seen).filter(|_| self.primary_move.is_none())?;
+        let is_released = begun
+            .iter()
+            .any(|step| step.id == way::replaces(seen, primary.0));
+        let is_replaced =
+            self.replaces.contains(&primary.0) && !due(seen, &self.to).contains(&primary.0);
+
+        (is_released || is_replaced).then_some(primary)
+    }
+
     /// The version of the image, as its server reports it, or else from its tag.
     fn version(&self) -> Option<Version> {
         match &self.tried {
@@ -188,6 +212,8 @@ pub(super) fn begin(asked: &UpgradeRequest, seen: &Snapshot) -> Result<Beginning
         revision: None,
         primary_move: None,
         converted: BTreeSet::new(),
+        single_writer: single_writer(seen, formation),
+        labels: PodLabels::of(seen),
     };
     // The tag is sufficient for a refusal. Before anything is changed, the server in the image is asked.
     if let Some(refusal) = path::refused(seen, &upgrade) {
@@ -269,7 +295,53 @@ impl Procedure for Upgrade {
     }
 
     fn back(&self, seen: &Snapshot, memo: &Memo, begun: &[Begun]) -> Decision {
-        back(seen, memo, self, begun)
+        // Also if another client has changed the StatefulSet, so that nothing else is reverted.
+        match back(seen, memo, self, begun) {
+            Decision::Done => self
+                .labels
+                .plan_abort(seen)
+                .or_else(|| self.restarted_primary(seen, begun)?.plan_abort(seen))
+                .unwrap_or(Decision::Done),
+            decision => decision,
+        }
+    }
+
+    fn called_off(&self, seen: &Snapshot, begun: &[Begun]) -> Vec<Step> {
+        if let Some(primary_move) = &self.primary_move {
+            return primary_move.called_off(seen, begun);
+        }
+
+        let primary = self.restarted_primary(seen, begun);
+        let mut steps = self.labels.corrections(seen);
+        steps.extend(primary.and_then(|primary| primary.correction(seen)));
+        steps
+    }
+
+    fn left_closed(&self, seen: &Snapshot, begun: &[Begun]) -> Option<String> {
+        if let Some(primary_move) = &self.primary_move {
+            return primary_move.closed(seen, begun);
+        }
+
+        let primary = self.restarted_primary(seen, begun);
+        primary
+            .and_then(|primary| primary.warning(seen))
+            .or_else(|| self.labels.warning(seen))
+    }
+
+    fn holds_writes(&self) -> bool {
+        self.formation.primary().is_some()
+            || self.single_writer.is_some()
+            || !self.labels.is_empty()
+    }
+
+    fn notices(&mut self, seen: &Snapshot) {
+        self.labels.update(seen);
+    }
+
+    fn remarks(&self, seen: &Snapshot) -> Vec<String> {
+        still_read_only_note(seen, self.formation)
+            .into_iter()
+            .collect()
     }
 
     fn confirmed(&self, first: &Snapshot, second: &Snapshot, aborting: bool) -> Result<(), String> {
@@ -279,6 +351,15 @@ impl Procedure for Upgrade {
             // Its steps are not those of the formation any more.
             Some(primary_move) if primary_move.has_promoted(second) => return Ok(()),
             Some(primary_move) => primary_move.is_confirmed(first, second)?,
+            // Replicas may be unable to catch up until the primary has its label.
+            None if !self.labels.corrections(second).is_empty() => return Ok(()),
+            None if self
+                .primary(second)
+                .and_then(|it| it.correction(second))
+                .is_some() =>
+            {
+                return Ok(());
+            }
             None => {}
         }
         self.formation.confirmed(first, second)
@@ -308,7 +389,7 @@ impl Procedure for Upgrade {
     }
 
     fn asks(&self, _seen: &Snapshot) -> Vec<Inquiry> {
-        vec![Inquiry::Budgets]
+        vec![Inquiry::Budgets, Inquiry::ReplicaLogins]
     }
 
     fn begins(&mut self, step: &Step, _at: Timestamp) {
@@ -457,9 +538,13 @@ fn back(seen: &Snapshot, memo: &Memo, upgrade: &Upgrade, begun: &[Begun]) -> Dec
             .iter()
             .any(|step| step.back && step.id == way::replaces(seen, *ordinal))
     };
+    // A primary that was stopping when the abort began returns with the old image at once.
+    let primary = upgrade
+        .restarted_primary(seen, begun)
+        .map(|primary| primary.0);
     let restarted = set
         .wanted()
-        .filter(|ordinal| open.contains(ordinal) || went_back(ordinal))
+        .filter(|ordinal| open.contains(ordinal) || went_back(ordinal) || primary == Some(*ordinal))
         .collect();
     let way = UpgradePlanner {
         seen,

@@ -52,6 +52,8 @@ fn upgrade(before: [&str; 3], to: &str) -> Upgrade {
         primary_move: None,
         rollouts: vec![rollout("db:old", 0)],
         converted: BTreeSet::new(),
+        single_writer: None,
+        labels: super::PodLabels::default(),
     }
 }
 

@@ -41,7 +41,13 @@ impl UpgradePlanner<'_> {
         let Self { seen, upgrade, .. } = *self;
         let broken = unstarted(seen, &self.open);
         let restarted = |ordinal: &Ordinal| self.restarted.contains(ordinal);
-        if let Some(step) = upgrade.formation.corrected(seen, restarted) {
+        let restarted_primary = upgrade
+            .primary(seen)
+            .filter(|primary| restarted(&primary.0));
+        let correction = (upgrade.labels.corrections(seen).into_iter().next())
+            .or_else(|| restarted_primary?.correction(seen))
+            .or_else(|| upgrade.formation.corrected(seen, restarted));
+        if let Some(step) = correction {
             return Decision::Go(Plan {
                 steps: vec![step],
                 ..Plan::default()
@@ -228,12 +234,12 @@ impl UpgradePlanner<'_> {
         if broken.contains(&ordinal) {
             steps.push(delete(seen, ordinal));
         }
+        steps.extend(upgrade.labels.forecast(seen, ordinal));
         if forth {
             steps.extend(will_convert(seen, upgrade, ordinal));
         }
-        if upgrade.formation.primary() == Some(ordinal) {
-            steps.extend(upgrade.formation.will_make_writable(seen));
-        }
+        let primary = upgrade.primary(seen).filter(|primary| primary.0 == ordinal);
+        steps.extend(primary.map(|primary| primary.forecast(seen)));
         partition.min(index)
     }
 

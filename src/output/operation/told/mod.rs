@@ -37,6 +37,24 @@ pub enum OperationOutput {
     Volumes(VolumeChange),
 }
 
+impl OperationOutput {
+    /// Adds a sentence, given without its full stop, about the state in which the command ends.
+    #[must_use]
+    pub fn with_state(self, state: Option<&str>) -> Self {
+        match (self, state) {
+            (Self::Ended(mut ended), Some(state)) => {
+                ended.message = format!("{} {state}.", ended.message);
+                Self::Ended(ended)
+            }
+            (Self::Refused(mut refused), Some(state)) => {
+                refused.evidence.push(format!("{state}."));
+                Self::Refused(refused)
+            }
+            (output, _) => output,
+        }
+    }
+}
+
 /// What the messages are about.
 #[derive(Clone)]
 pub struct OperationMessages<'a> {

@@ -25,6 +25,7 @@ mod recover;
 mod released;
 mod replica;
 mod restore;
+mod roles;
 mod scale;
 mod sql;
 mod stage;

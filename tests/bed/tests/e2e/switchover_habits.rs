@@ -47,7 +47,7 @@ fn refused(stage: &Stage, to: &str, reason: &str) -> Result<Ended> {
 }
 
 /// Waits until a Service has exactly these endpoints.
-fn leads_to(stage: &Stage, service: &str, pods: &[&str]) -> Result<()> {
+pub fn leads_to(stage: &Stage, service: &str, pods: &[&str]) -> Result<()> {
     let is_so = || {
         let found = stage.cluster.kubectl(&[
             "get",

@@ -14,6 +14,7 @@ use crate::permissions;
 use crate::rebuild;
 use crate::recover;
 use crate::replica;
+use crate::roles;
 use crate::scale;
 use crate::status::{galera, nodes, operator, outage};
 use crate::{backup, backup_faults, contents, folders, released, restore};
@@ -571,6 +572,31 @@ fn switchovers(version: Version) -> Vec<Group> {
                 SPOILS,
                 switchover_habits::rebuilt_primary,
             )],
+        ),
+        group(
+            replication.clone(),
+            &[
+                (
+                    "roles::account_is_missing",
+                    SPOILS,
+                    roles::account_is_missing,
+                ),
+                (
+                    "roles::certificate_names_the_service",
+                    SPOILS,
+                    roles::certificate_names_the_service,
+                ),
+                (
+                    "roles::labels_survive_a_restart",
+                    SPOILS,
+                    roles::labels_survive_a_restart,
+                ),
+                (
+                    "roles::replica_left_behind",
+                    SPOILS,
+                    roles::replica_left_behind,
+                ),
+            ],
         ),
         group(replication, &all),
         group(two, &[("failover::of_two", KEEPS, failover::of_two)]),

@@ -1,0 +1,202 @@
+//! The role of the primary on clusters with unkind habits: a replica that cannot follow, a
+//! missing account, role labels, and a certificate with a single name.
+//! Each trial begins with db-0 as the primary.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use bed::testing::oracle;
+use bed::testing::run::wait_until;
+use bed::testing::shape::{CLIENT_SERVICE, DATABASE};
+use bed::testing::writers::{Target, Writers};
+use serde_json::json;
+
+use crate::operations::{done, says, told};
+use crate::stage::{Expected, SOON, Stage};
+use crate::switchover_habits::leads_to;
+use crate::upgrade::{PATIENT, led_by};
+
+fn start_writers(stage: &Stage) -> Result<Writers> {
+    let service = Target::Service(CLIENT_SERVICE.to_owned());
+    let log = stage.folder.join("acknowledged");
+    Writers::steady(&stage.cluster, &service, 2, Duration::from_millis(50), &log)
+}
+
+fn expect_refusal(stage: &Stage, args: &[&str], code: &str) -> Result<()> {
+    let ended = done(stage, &[args, &["--yes", PATIENT]].concat(), 5)?;
+    ensure!(says(&ended, code), "{}", told(&ended));
+    Ok(())
+}
+
+/// db-2 needs binary logs that were purged, so a failover leaves it on db-0, which then returns
+/// writable.
+pub fn replica_left_behind(stage: &Stage) -> Result<()> {
+    let cluster = &stage.cluster;
+    cluster.sql(2, "STOP SLAVE")?;
+    cluster.sql(
+        0,
+        &format!("CREATE TABLE {DATABASE}.missed (id INT PRIMARY KEY)"),
+    )?;
+    for ordinal in [0, 1] {
+        // Newer servers keep logs until a replica has read them.
+        cluster
+            .sql(ordinal, "SET GLOBAL slave_connections_needed_for_purge = 0")
+            .ok();
+        cluster.sql(
+            ordinal,
+            "DO SLEEP(1); FLUSH LOGS; FLUSH LOGS; DO SLEEP(2); PURGE BINARY LOGS BEFORE NOW()",
+        )?;
+    }
+    cluster.sql(2, "START SLAVE")?;
+
+    // The failover ends before the old primary is back.
+    cluster.exec(0, "chmod 000 /var/lib/mysql/ibdata1", "")?;
+    cluster.sql(0, "SHUTDOWN")?;
+    wait_until("db-0 is crash-looping", 2 * SOON, || {
+        let pod = cluster.get("pod/db-0")?.to_string();
+        Ok(ensure!(pod.contains("CrashLoopBackOff"), "it still starts"))
+    })?;
+    let failover = done(stage, &["failover", "db", "--yes", PATIENT], 0)?;
+    ensure!(
+        says(&failover, "rebuild db-2") && says(&failover, "db-1 accepts writes"),
+        "{}",
+        told(&failover)
+    );
+    let writers = start_writers(stage)?;
+
+    let volume = stage
+        .faults
+        .on_node(cluster.pod(0)?.node()?, &cluster.volume(0)?)?;
+    fs::set_permissions(volume.join("ibdata1"), Permissions::from_mode(0o660))?;
+    cluster.kubectl(&["delete", "pod", "db-0"])?;
+    wait_until("db-0 is back", 3 * SOON, || cluster.open(0))?;
+    stage.status(&Expected {
+        exit: 3,
+        codes: &["MDB303"],
+        without: &["MDB357"],
+        ..Expected::default()
+    })?;
+    expect_refusal(stage, &["rebuild", "db-1"], "db-1 is the primary")?;
+    expect_refusal(stage, &["rebuild", "db-0"], "MDB811")?;
+
+    done(stage, &["rebuild", "db-2", "--yes", PATIENT], 0)?;
+    done(
+        stage,
+        &["switchover", "db", "--to", "db-1", "--yes", PATIENT],
+        0,
+    )?;
+    let written = writers.stop()?;
+    led_by(stage, 1)?;
+    oracle::check(cluster, &written.acknowledged)?;
+    stage.said(
+        "a failover leaves a replica on the old primary, which returns writable",
+        "kept the promoted server as the primary, and rebuilt the replica from it",
+    )
+}
+
+/// Services select labels that were added to the pods by hand.
+pub fn labels_survive_a_restart(stage: &Stage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let service = |name: &str, role: &str| {
+        let spec = json!({"selector": {"app": "db", "role": role}, "ports": [{"port": 3306}]});
+        json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": spec})
+    };
+    cluster.kubectl(&["delete", "service", CLIENT_SERVICE])?;
+    cluster.kubectl(&["label", "pod", "db-0", "role=primary"])?;
+    cluster.kubectl(&["label", "pod", "db-1", "db-2", "role=replica"])?;
+    cluster.apply(&[
+        service(CLIENT_SERVICE, "primary"),
+        service("db-read", "replica"),
+    ])?;
+    leads_to(stage, CLIENT_SERVICE, &["db-0"])?;
+
+    let writers = start_writers(stage)?;
+    done(stage, &["restart", "db", "--yes", PATIENT], 0)?;
+    leads_to(stage, CLIENT_SERVICE, &["db-0"])?;
+    leads_to(stage, "db-read", &["db-1", "db-2"])?;
+
+    let written = writers.stop()?;
+    oracle::check(cluster, &written.acknowledged)?;
+    stage.said(
+        "Services select role labels that are not in the template",
+        "`restart` labelled each new pod",
+    )
+}
+
+/// On db-1 alone, the replication account is first missing, and then lacks its
+/// privilege.
+pub fn account_is_missing(stage: &Stage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let switchover = ["switchover", "db", "--to", "db-1"];
+    let unlogged = |statement: &str| cluster.sql(1, &format!("SET sql_log_bin = 0; {statement}"));
+    let writers = start_writers(stage)?;
+
+    unlogged("RENAME USER replication TO other")?;
+    expect_refusal(stage, &switchover, "ERROR 1045")?;
+    unlogged("RENAME USER other TO replication; REVOKE REPLICATION SLAVE ON *.* FROM replication")?;
+    expect_refusal(stage, &switchover, "lacks REPLICATION SLAVE")?;
+
+    unlogged("GRANT REPLICATION SLAVE ON *.* TO replication")?;
+    done(stage, &[&switchover[..], &["--yes", PATIENT]].concat(), 0)?;
+    let written = writers.stop()?;
+    led_by(stage, 1)?;
+    oracle::check(cluster, &written.acknowledged)?;
+    stage.said(
+        "the replication account does not work on the new primary",
+        "refused before writes stopped",
+    )
+}
+
+/// The replicas verify a certificate whose only name is that of the Service for clients.
+pub fn certificate_names_the_service(stage: &Stage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let issued = rcgen::generate_simple_self_signed([CLIENT_SERVICE.to_owned()])?;
+    let configuration = cluster.get("configmap/db")?["data"]["db.cnf"].take();
+    let patch = json!({"data": {
+        "tls.crt": issued.cert.pem(),
+        "tls.key": issued.signing_key.serialize_pem(),
+        "db.cnf": format!(
+            "{}ssl_cert=/config/tls.crt\nssl_key=/config/tls.key\n",
+            configuration.as_str().unwrap_or_default()
+        ),
+    }});
+    cluster.kubectl(&["patch", "configmap", "db", "-p", &patch.to_string()])?;
+    done(stage, &["restart", "db", "--yes", PATIENT], 0)?;
+
+    let change = format!(
+        "STOP SLAVE; CHANGE MASTER TO MASTER_HOST='{CLIENT_SERVICE}', MASTER_SSL=1, \
+         MASTER_SSL_CA='/config/tls.crt', MASTER_SSL_VERIFY_SERVER_CERT=1; START SLAVE"
+    );
+    for replica in [1, 2] {
+        cluster.sql(replica, &change)?;
+    }
+
+    let writers = start_writers(stage)?;
+    for pod in ["db-1", "db-0"] {
+        let ended = done(
+            stage,
+            &["switchover", "db", "--to", pod, "--yes", PATIENT],
+            0,
+        )?;
+        ensure!(
+            says(&ended, &format!("{pod} accepts writes")),
+            "{}",
+            told(&ended)
+        );
+    }
+    let written = writers.stop()?;
+    for replica in [1, 2] {
+        let source = cluster.source_of(replica)?;
+        ensure!(
+            source.as_deref() == Some(CLIENT_SERVICE),
+            "db-{replica} replicates from {source:?}"
+        );
+    }
+    oracle::check(cluster, &written.acknowledged)?;
+    stage.said(
+        "the certificate names only the Service of the primary",
+        "attached the replicas through that Service",
+    )
+}
