@@ -9,8 +9,8 @@ const REBUILD: &[&str] = &["rebuild", "db-2", "-y", "--timeout", "60s"];
 
 /// db-0 was promoted in place of db-1, and has accepted writes since. db-2 had stopped at an error
 /// and still names db-1 as its source.
-async fn failed_over() -> (Shared, Server) {
-    let world = second_leads(true);
+async fn failed_over(is_ordered: bool) -> (Shared, Server) {
+    let world = second_leads(is_ordered);
     {
         let mut world = world.lock();
         let cluster = world.cluster("db");
@@ -65,15 +65,22 @@ fn assert_all_have_the_new_rows(world: &Shared) {
 
 #[tokio::test]
 async fn the_rebuild_that_the_failover_prints_copies_the_new_primary() {
-    let (world, server) = failed_over().await;
+    let (world, server) = failed_over(false).await;
     played(&server, REBUILD, 0).await;
     assert_eq!(world.lock().cluster("db").seeding.given[&2], 0);
     assert_eq!(stands(&world).sources[2], "db-0");
 }
 
 #[tokio::test]
+async fn no_pod_is_stopped_that_kubernetes_would_not_create_again() {
+    let (world, server) = failed_over(true).await;
+    assert_refused(&server, REBUILD, "db-1 is not Ready").await;
+    assert!(!unfinished(&world));
+}
+
+#[tokio::test]
 async fn the_promoted_server_stays_the_primary_when_the_old_one_returns_writable() {
-    let (world, server) = failed_over().await;
+    let (world, server) = failed_over(true).await;
     bring_back_writable(&world);
 
     let status = played(&server, &["status", "db", "-o", "json"], 3).await;
@@ -96,7 +103,7 @@ async fn the_promoted_server_stays_the_primary_when_the_old_one_returns_writable
 
 #[tokio::test]
 async fn nothing_is_changed_while_the_service_and_the_journal_disagree() {
-    let (world, server) = failed_over().await;
+    let (world, server) = failed_over(true).await;
     bring_back_writable(&world);
     world.lock().cluster("db").clients = Some(1);
 

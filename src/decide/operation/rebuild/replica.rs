@@ -29,7 +29,7 @@ use crate::model::source::{Source, source_of, upstream};
 use crate::model::topology::{Primary, Topology};
 
 use super::volume::Claims;
-use super::{RebuildRequest, disk, modes, pod, volume};
+use super::{RebuildRequest, disk, held_back, modes, pod, volume};
 
 /// What the journal stores about the replica that is rebuilt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +92,16 @@ fn renewed(
         }
         if let Some(refusal) = writable_refusal(seen, ordinal, primary) {
             return Err(refusal.plugin(&format!("rebuild {}", seen.pod_name(ordinal))));
+        }
+        if let Some(why) = held_back(seen, ordinal) {
+            let summary = format!(
+                "{} would not start again after its rebuild",
+                seen.pod_name(ordinal)
+            );
+            let refusal = Refusal::new(&REPLICA_STAYS, summary)
+                .may_pass()
+                .because([why]);
+            return Err(refusal.plugin(&format!("status {}", seen.target.name)));
         }
         let (donor, datadir) = donor(seen, ordinal, primary)?;
         if !asked.new_volume {

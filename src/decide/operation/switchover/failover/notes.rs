@@ -3,6 +3,7 @@
 use crate::decide::operation::action::PrimaryMove;
 use crate::decide::operation::formation::server;
 use crate::decide::operation::primary_move::written_alone;
+use crate::decide::operation::rebuild::held_back;
 use crate::decide::operation::switchover::{FailedPrimary, Switchover};
 use crate::decide::operation::writable::starts_writable;
 use crate::model::gtid::GtidList;
@@ -64,7 +65,13 @@ fn detached(
 ) -> impl Iterator<Item = String> {
     replicas.iter().map(move |(ordinal, why)| {
         let (pod, new) = (seen.pod_name(*ordinal), seen.pod_name(primary));
-        format!("{pod} is left as it is, and does not replicate from {new}: it {why}. `kubectl mariadb rebuild {pod}` replaces its data.")
+        let first = held_back(seen, *ordinal).map_or_else(String::new, |why| {
+            format!(" {why}, so repair that pod first.")
+        });
+        format!(
+            "{pod} is left as it is, and does not replicate from {new}: it {why}.{first} \
+             `kubectl mariadb rebuild {pod}` replaces its data."
+        )
     })
 }
 
