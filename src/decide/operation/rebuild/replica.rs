@@ -347,6 +347,11 @@ fn donor(seen: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Result<(Ordinal
                     seen.pod_name(other)
                 ));
             }
+            // A copy starts a new binary log, so its errant rows could no longer be detected.
+            Ok(_) if loss(seen, other, primary).is_some() => reasons.push(format!(
+                "{} has transactions that the primary lacks",
+                seen.pod_name(other)
+            )),
             Ok(datadir) if following(seen, other, primary) == Following::Yes => {
                 return Ok((other, datadir));
             }
