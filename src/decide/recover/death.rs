@@ -2,7 +2,7 @@
 //! if it was deleted by force, its server may still run.
 
 use crate::decide::exit::database;
-use crate::model::kubernetes::{ContainerState, NodeReady};
+use crate::model::kubernetes::{ContainerState, NodeReady, Pod};
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
@@ -21,7 +21,11 @@ pub enum Proof {
 #[must_use]
 pub fn proof(seen: &Snapshot, ordinal: Ordinal) -> Option<Proof> {
     let member = seen.members.get(&ordinal)?;
-    let name = member.pod.as_ref()?.node.as_ref()?;
+    let pod = member.pod.as_ref()?;
+    let name = pod
+        .node
+        .as_ref()
+        .or_else(|| node_of_local_volume(seen, pod))?;
     let nodes = seen.objects.nodes.known().ok()?;
     let Some(node) = nodes.iter().find(|node| node.name == *name) else {
         return Some(Proof::NodeGone(name.clone()));
@@ -39,6 +43,16 @@ pub fn proof(seen: &Snapshot, ordinal: Ordinal) -> Option<Proof> {
         container: container.name.clone(),
         exit_code: end.exit_code,
     })
+}
+
+/// The only node on which an earlier pod of the same name can have run.
+fn node_of_local_volume<'a>(seen: &'a Snapshot, pod: &Pod) -> Option<&'a String> {
+    let claims = seen.objects.claims.known().ok()?;
+    claims
+        .iter()
+        .find(|claim| pod.claims.contains(&claim.name) && claim.is_local == Some(true))?
+        .node
+        .as_ref()
 }
 
 impl std::fmt::Display for Proof {

@@ -73,6 +73,9 @@ const COPY_ANEW: &[&str] = &[
     galera::GVWSTATE_BROKEN.code,
 ];
 
+/// Findings about a running server that never rejoins by itself.
+const LEFT_FOR_GOOD: &[&str] = &[galera::ZOMBIE.code, galera::INCONSISTENT.code];
+
 /// Findings that go away by themselves, or do not matter here.
 const PASSES: &[&str] = &[
     galera::PARTITIONED.code,
@@ -303,9 +306,13 @@ fn of_component(seen: &Snapshot, groups: &Groups, findings: &[Finding]) -> Route
             alive: component.ordinals.clone(),
         };
     }
-    // A member that is seen to wait for the others, or that is dead, is not in a primary component.
-    let accounted =
-        |ordinal: &Ordinal| dead.contains(ordinal) || standing(seen, *ordinal) == Standing::Quiet;
+    // A member that waits for the others, has left them for good, or is dead, is not Primary.
+    let has_left = |ordinal: Ordinal| {
+        about(findings, &seen.pod_name(ordinal), is_any(LEFT_FOR_GOOD)).is_some()
+    };
+    let accounted = |ordinal: &Ordinal| {
+        dead.contains(ordinal) || standing(seen, *ordinal) == Standing::Quiet || has_left(*ordinal)
+    };
     let then = missing.iter().all(accounted).then(|| {
         groups
             .components

@@ -392,6 +392,23 @@ fn a_component_without_quorum_is_bootstrapped_only_if_the_others_are_proven_dead
         (route(&gone), proof(&gone, Ordinal(1))),
         (bootstraps(&[2]), Some(Proof::NodeGone("node-1".to_owned())))
     );
+    // Kubernetes has deleted the pod of that node, and the next one waits for the local volume.
+    let mut pending = gone.clone();
+    let pod = pending
+        .members
+        .get_mut(&Ordinal(1))
+        .unwrap()
+        .pod
+        .as_mut()
+        .unwrap();
+    (pod.node, pod.claims) = (None, vec!["data-db-1".to_owned()]);
+    assert_eq!(proof(&pending, Ordinal(1)), None);
+    let Fact::Known(claims) = &mut pending.objects.claims else {
+        panic!("claims")
+    };
+    (claims[1].name, claims[1].is_local) = ("data-db-1".to_owned(), Some(true));
+    claims[1].node = Some("node-1".to_owned());
+    assert_eq!(proof(&pending, Ordinal(1)), proof(&gone, Ordinal(1)));
     let mut marked = alone();
     let Fact::Known(nodes) = &mut marked.objects.nodes else {
         panic!("nodes")

@@ -148,8 +148,8 @@ causes: storage that does not respond (state `D`), a stopped or frozen process, 
 In a Galera cluster a hung member delays the commits of all others until they evict it, after about 5 s with default timeouts; after that \
 it is out until it has rejoined.
 
-Check the node and its storage first. For a Galera member, run `kubectl mariadb restart NAME --pod POD` if the others are Primary and \
-Synced. Do not delete the primary of a replicating cluster before you know what its replicas have.";
+Check the node and its storage first, then restart the pod with the printed command. That is `kubectl delete pod` if the cluster is known \
+to continue without this server, and otherwise `kubectl mariadb restart NAME --pod POD`, which checks more. Do not delete the primary of a replicating cluster before you know what its replicas have.";
 
     NODE_UNRESPONSIVE = "MDB121", Error, "A node of this cluster does not respond",
     "The kubelet of this node does not report any more, so the node is NotReady. Its pods are shown as last reported. That does not prove \
@@ -328,5 +328,8 @@ several versions, and no other operation can start. Only an unfinished `pvc prun
 
 If it is still running, wait for it. If it was interrupted (a closed laptop, a lost connection), complete it with `kubectl mariadb \
 operation resume NAME`, or revert it with `kubectl mariadb operation abort NAME` while that is possible. `kubectl mariadb operation show \
-NAME` lists its steps. Do not change the number of replicas by hand: that would stop the operation.";
+NAME` lists its steps. Do not change the number of replicas by hand: that would stop the operation.
+
+If the cluster has failed meanwhile, the operation would wait for it until its time limit. `status` then prints `operation abort --give-up`, \
+which removes the lock so that the cluster can be repaired, and lists what the operation has left undone.";
 }

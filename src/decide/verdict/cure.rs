@@ -3,13 +3,14 @@
 //! A command is printed only where it can succeed. If another finding has to be solved first, the
 //! commands of that one are printed instead.
 
+mod operation;
+mod pods;
 mod replication;
 
 use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
 use crate::decide::rules::{galera as cluster, kubernetes, managers, start, storage};
-use crate::decide::volumes::{data_template, members};
+use crate::decide::volumes::data_template;
 use crate::model::names::Ordinal;
-use crate::model::operator::ClusterMode;
 use crate::model::quantity::Quantity;
 
 use super::galera;
@@ -36,7 +37,7 @@ pub(super) fn add_commands(scene: &Scene, findings: &mut [Finding]) {
         finding.next.push(explain);
     }
 
-    continue_operation_first(findings);
+    operation::put_its_command_first(scene, findings);
 }
 
 fn repair_commands(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
@@ -70,16 +71,14 @@ fn repair_commands(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
             vec![NextCommand::kubectl(&format!("edit statefulset {name}"))]
         }
 
-        kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => {
-            vec![start_unrecorded(scene)]
-        }
-        kubernetes::SERVER_HANGS => restart_hung_server(scene, finding).into_iter().collect(),
+        kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => pods::start_unrecorded(scene),
+        kubernetes::SERVER_HANGS => pods::restart_hung_servers(scene, finding),
         kubernetes::NODE_UNRESPONSIVE | kubernetes::NODE_NOT_READY | kubernetes::NODE_GONE => {
             replication::fail_over_from(scene, finding)
                 .into_iter()
                 .collect()
         }
-        kubernetes::UNSCHEDULABLE => replace_lost_volumes(scene, finding),
+        kubernetes::UNSCHEDULABLE => pods::replace_lost_volumes(scene, finding),
         start::DATA_CORRUPT if can_be_copied(scene, finding) => rebuild_each(&finding.pods),
 
         storage::VOLUME_FILLING | storage::VOLUME_FULL | start::DISK_FULL => larger(scene, finding)
@@ -96,19 +95,6 @@ fn repair_commands(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
 fn has_plugin_command(finding: &Finding) -> bool {
     let mut commands = finding.next.iter();
     commands.any(|command| matches!(command, NextCommand::Plugin(_)))
-}
-
-/// For a StatefulSet that another client has scaled to 0. Only the volumes show whether it is a
-/// Galera cluster: `galera recover` reads them, and prints how to start any other kind.
-fn start_unrecorded(scene: &Scene) -> NextCommand {
-    let name = &scene.seen.target.name;
-    let declared_mode = scene.seen.objects.manager.view().map(|view| view.spec.mode);
-
-    NextCommand::plugin(&match (declared_mode, members(scene.seen)) {
-        (Some(ClusterMode::Galera), _) => format!("galera recover {name}"),
-        (None, Some(count @ 2..)) => format!("galera recover {name} --replicas {count}"),
-        _ => format!("start {name}"),
-    })
 }
 
 fn rebuild_each(pods: &[String]) -> Vec<NextCommand> {
@@ -142,38 +128,6 @@ fn rebuild_lone_side(scene: &Scene) -> Option<NextCommand> {
         .then(|| NextCommand::plugin(&format!("rebuild {pod}")))
 }
 
-/// Not offered if the data would be deleted together with the pod.
-fn restart_hung_server(scene: &Scene, finding: &Finding) -> Option<NextCommand> {
-    let ordinal = ordinals_of(scene, finding).next()?;
-    let (name, pod) = (&scene.seen.target.name, scene.pod_name(ordinal));
-    (scene.seen.lost_with_pod(ordinal).is_none())
-        .then(|| NextCommand::plugin(&format!("restart {name} --pod {pod}")))
-}
-
-/// For pods that wait for a volume on the disk of a node that is down.
-fn replace_lost_volumes(scene: &Scene, finding: &Finding) -> Vec<NextCommand> {
-    let claims = scene
-        .seen
-        .objects
-        .claims
-        .known()
-        .map_or(&[][..], Vec::as_slice);
-    let waits_for_lost_volume = |ordinal: &Ordinal| {
-        let own = scene.pod(*ordinal).map_or(&[][..], |pod| &pod.claims);
-        claims.iter().any(|claim| {
-            own.contains(&claim.name)
-                && claim.is_local == Some(true)
-                && scene.seen.is_node_down(claim)
-        })
-    };
-
-    ordinals_of(scene, finding)
-        .filter(|ordinal| can_be_copied(scene, finding) && waits_for_lost_volume(ordinal))
-        .map(|ordinal| format!("rebuild {} --new-volume", scene.pod_name(ordinal)))
-        .map(|line| NextCommand::plugin(&line))
-        .collect()
-}
-
 /// Errors that follow from another error, or that cannot be repaired before it.
 const CONSEQUENCES: &[&Rule] = &[&kubernetes::NO_SERVER_RUNS, &cluster::NO_PRIMARY_SEEN];
 
@@ -199,20 +153,6 @@ fn describe_subject(scene: &Scene, finding: &Finding) -> NextCommand {
         || format!("describe statefulset {}", scene.seen.target.name),
         |pod| format!("describe pod {}", pod.name),
     ))
-}
-
-/// An unfinished operation explains most other findings, and every other operation is refused
-/// until it ends. So the first finding begins with its command.
-fn continue_operation_first(findings: &mut [Finding]) {
-    let Some((first, others)) = findings.split_first_mut() else {
-        return;
-    };
-    let unfinished = others
-        .iter()
-        .find(|it| it.rule == &kubernetes::OPERATION_UNFINISHED);
-    if let Some(unfinished) = unfinished {
-        first.next.splice(0..0, unfinished.next.iter().cloned());
-    }
 }
 
 /// One and a half times the size of the largest data volume of these pods, in whole GiB. `None`: no claim template provides it.

@@ -81,11 +81,16 @@ pub(super) fn repair_commands(scene: &Scene, finding: &Finding) -> Vec<NextComma
     let others = || ordinals_of(scene, finding).filter(|ordinal| *ordinal != primary);
     match *finding.rule {
         _ if NEEDS_ATTACHING.contains(&finding.rule) && !is_operated(scene) => {
-            let to = scene.pod_name(primary);
-            vec![NextCommand::plugin(&format!("switchover {name} --to {to}"))]
+            vec![attach_all(scene, primary)]
         }
         _ if NEEDS_ATTACHING.contains(&finding.rule) || NEEDS_COPY.contains(&finding.rule) => {
             rebuild_each(&scene.names(others()))
+        }
+        rule::CHAINED if !is_operated(scene) => vec![attach_all(scene, primary)],
+        rule::PRIMARY_READ_ONLY if finding.next.is_empty() => {
+            make_operators_primary_writable(scene, primary)
+                .into_iter()
+                .collect()
         }
         rule::STOPPED => others()
             .map(|replica| start_replica(scene, replica))
@@ -100,6 +105,40 @@ pub(super) fn repair_commands(scene: &Scene, finding: &Finding) -> Vec<NextComma
 
 fn server<'a>(scene: &Scene<'a>, ordinal: Ordinal) -> Option<&'a Server> {
     scene.member(ordinal)?.server.known().ok()
+}
+
+/// With the present primary, `switchover` only makes the other servers its replicas.
+fn attach_all(scene: &Scene, primary: Ordinal) -> NextCommand {
+    let (name, pod) = (&scene.seen.target.name, scene.pod_name(primary));
+    NextCommand::plugin(&format!("switchover {name} --to {pod}"))
+}
+
+/// Only if mariadb-operator agrees on the primary and is not moving it, and all other servers are
+/// read-only replicas.
+fn make_operators_primary_writable(scene: &Scene, primary: Ordinal) -> Option<NextCommand> {
+    let objects = &scene.seen.objects;
+    let view = objects.manager.view()?;
+    let is_settled = view.status.current_primary_index == Some(primary)
+        && view
+            .spec
+            .primary_index
+            .is_none_or(|wanted| wanted == primary)
+        && !view.status.denies("PrimarySwitched")
+        && objects
+            .undertaking
+            .known()
+            .is_ok_and(|it| it.unfinished.is_none());
+
+    let is_replica = |ordinal| {
+        server(scene, ordinal).is_some_and(|server| server.read_only && !server.channels.is_empty())
+    };
+    let has_no_rival = scene
+        .wanted()
+        .all(|ordinal| (ordinal == primary) != is_replica(ordinal));
+
+    let (name, pod) = (&scene.seen.target.name, scene.pod_name(primary));
+    (is_settled && has_no_rival)
+        .then(|| NextCommand::write(name, &pod, "SET GLOBAL read_only = OFF"))
 }
 
 /// Shows what the replica is applying, and what else keeps it busy.

@@ -1,6 +1,7 @@
 //! Tables: for each rule a snapshot that has it and a near miss that has not.
 
 mod clients;
+mod commands;
 pub(in crate::decide) mod galera;
 mod kubernetes;
 mod managers;

@@ -1,0 +1,42 @@
+//! The conditions under which a finding prints a command that has no checks of its own.
+
+use crate::decide::finding::NextCommand;
+use crate::decide::rules::kubernetes::SERVER_HANGS;
+use crate::decide::verdict;
+use crate::model::fact::Obstacle;
+use crate::model::snapshot::Snapshot;
+use crate::model::testing::{files_of, healthy_galera, healthy_replication};
+
+use super::obstruct;
+
+fn first_command_for_hung(mut seen: Snapshot, hung: &[u32]) -> NextCommand {
+    for ordinal in hung {
+        obstruct(&mut seen, *ordinal, Obstacle::Unresponsive);
+    }
+    let mut findings = verdict(&seen).findings.into_iter();
+    let finding = findings.find(|finding| finding.rule == &SERVER_HANGS);
+    finding.unwrap().next.remove(0)
+}
+
+#[test]
+fn a_hung_pod_is_only_deleted_if_the_cluster_continues_without_it() {
+    let delete = NextCommand::kubectl("delete pod db-1");
+    assert_eq!(first_command_for_hung(healthy_galera(), &[1]), delete);
+    assert_eq!(first_command_for_hung(healthy_replication(), &[1]), delete);
+
+    let mut bootstraps = healthy_galera();
+    let switch = "file /etc/mysql/conf.d/bootstrap.cnf".to_owned();
+    files_of(&mut bootstraps, 1).bootstrap_switches.push(switch);
+    let mut starts_writable = healthy_replication();
+    files_of(&mut starts_writable, 1).starts_read_only = Some(false);
+
+    for (case, seen, hung) in [
+        ("the quorum depends on it", healthy_galera(), &[1, 2][..]),
+        ("it would bootstrap a second cluster", bootstraps, &[1]),
+        ("it is the primary", healthy_replication(), &[0]),
+        ("it would accept writes", starts_writable, &[1]),
+    ] {
+        let restart = NextCommand::plugin(&format!("restart db --pod db-{}", hung[0]));
+        assert_eq!(first_command_for_hung(seen, hung), restart, "{case}");
+    }
+}
