@@ -8,6 +8,7 @@ mod connect;
 mod contract;
 mod exec;
 mod grastate;
+mod hints;
 mod look;
 mod manager;
 mod manual;

@@ -77,16 +77,15 @@ impl Shared {
 
     /// The last transaction of a server, which wrote it after `since`. A log that was purged has none.
     pub(super) async fn errant(self, mut exec: Exec, cluster: &str, ordinal: u32, since: &str) {
-        let last = self
+        let state = self
             .lock()
             .cluster(cluster)
             .as_replication()
-            .variables(ordinal)["gtid_binlog_pos"]
+            .variables(ordinal)["gtid_binlog_state"]
             .clone();
-        assert_eq!(
-            last.rsplit_once('-').unwrap().0,
-            since.rsplit_once('-').unwrap().0
-        );
+        let writer = |gtid: &str| gtid.rsplit_once('-').unwrap().0.to_owned();
+        let last = state.split(',').find(|gtid| writer(gtid) == writer(since));
+        let last = last.expect("a transaction of that server");
         let is_purged =
             std::mem::take(&mut self.lock().cluster(cluster).databases.fate) == Fate::Fails;
         let text = if is_purged {

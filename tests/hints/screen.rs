@@ -1,0 +1,48 @@
+//! What a user reads in the output of a command.
+
+/// A finding on the screen of `status`.
+pub struct PrintedFinding<'a> {
+    pub code: &'a str,
+    /// Summary, evidence and commands.
+    pub text: &'a str,
+}
+
+/// The findings of `status`, in the printed order.
+pub fn findings(stdout: &str) -> Vec<PrintedFinding<'_>> {
+    stdout.split("\n\n").filter_map(parse_finding).collect()
+}
+
+fn parse_finding(text: &str) -> Option<PrintedFinding<'_>> {
+    let mut words = text.split_whitespace();
+    let (severity, code) = (words.next()?, words.next()?);
+    (["error", "warning", "info"].contains(&severity) && code.starts_with("MDB"))
+        .then_some(PrintedFinding { code, text })
+}
+
+/// The commands after `→`.
+pub fn listed_commands(text: &str) -> Vec<String> {
+    text.lines()
+        .filter_map(|line| line.trim_start().strip_prefix("→ "))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// The first command in the hint of a failure.
+pub fn hinted_command(stderr: &str) -> Option<String> {
+    let hint = stderr.lines().find(|line| line.starts_with("hint:"))?;
+    let command = &hint[hint.find("kubectl ")?..];
+    command.split([';', '`']).next().map(str::to_owned)
+}
+
+/// The commands that prose quotes, except those that only name a command.
+pub fn quoted_commands(text: &str) -> impl Iterator<Item = &str> {
+    text.match_indices("`kubectl ")
+        .filter_map(|(start, _)| text[start + 1..].split('`').next())
+        .filter(|command| !["kubectl mariadb", "kubectl mariadb stop"].contains(command))
+}
+
+/// What a command was waiting for when it was ended.
+pub fn last_wait(stderr: &str) -> &str {
+    let after_last = stderr.rsplit_once("waiting: ").map_or("", |(_, rest)| rest);
+    after_last.split("\nerror:").next().unwrap_or_default()
+}
