@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use crate::api::script;
 pub(super) use crate::api::sql::connection::Connection;
 use crate::api::writes::Denied;
-use crate::api::{Api, Password, PodRef};
+use crate::api::{Api, PodRef};
 
 use super::events::disable;
-use super::in_pod::{run, settings};
+use super::in_pod::{run, script};
 
 /// The time limit for `mariadb-upgrade`, which checks every table.
 const CONVERSION: Duration = Duration::from_secs(1800);
@@ -20,33 +19,14 @@ pub(super) const READ_ONLY_DELAY: Duration = Duration::from_secs(3);
 /// The time limit for a connection and a few statements.
 const OPENING: Duration = Duration::from_secs(20);
 
-/// The program itself disables the binary log and the replication to other members: every server has its own system tables. The file that
-/// records the upgrade must be readable for the account of the server.
-const CONVERT: &str = r#"find_server
-find_socket
-find_client && log_in
-tool=''
-for t in mariadb-upgrade mysql_upgrade /opt/bitnami/mariadb/bin/mariadb-upgrade /opt/bitnami/mariadb/bin/mysql_upgrade; do
-  command -v "$t" >/dev/null 2>&1 && { tool=$t; break; }
-done
-[ -n "$tool" ] || { echo "the container has no mariadb-upgrade" >&2; exit 127; }
-$as "$tool" --user="$user" ${socket:+--socket="$socket"} $tcp >&2 || exit
-for f in mariadb_upgrade_info mysql_upgrade_info; do
-  [ -f "$home/$f" ] && chown --reference="$home" "$home/$f" 2>/dev/null
-done
-echo "$done"
---go
-"#;
+const CONVERT: &str = include_str!("convert.sh");
 
 /// Runs `mariadb-upgrade` in the database container of `pod`. It can be repeated without harm.
 ///
 /// # Errors
 /// [`Denied`].
 pub(super) async fn convert(api: &Api, pod: &PodRef, datadir: &str) -> Result<(), Denied> {
-    let given = api.password().map(Password::reveal).unwrap_or_default();
-    let mut script = settings(&[("given", given), ("given_user", ""), ("home", datadir)]);
-    script::append(&mut script, script::CLIENT);
-    script.push_str(CONVERT);
+    let script = script(api, &[("home", datadir)], &[CONVERT], "convert");
     let converted = run(api, pod, script.as_bytes(), CONVERSION).await;
     converted
         .map(drop)
