@@ -334,7 +334,7 @@ async fn a_refusal_names_the_permission_or_the_servers_reason() {
     for code in [401, 409, 429, 500, 503] {
         match refused(move || Answer::error(code, "no")).await {
             ExecEnd::Refused(Why::Failed(message)) => {
-                assert!(message.ends_with(": no"), "{code}: {message}")
+                assert!(message.ends_with(": no"), "{code}: {message}");
             }
             other => panic!("{code}: {other:?}"),
         }

@@ -114,7 +114,7 @@ async fn a_network_partition_leaves_a_majority_and_pc_bootstrap_makes_two() {
 async fn quorum_follows_kills_clean_stops_and_returns() {
     let world = World::with([Cluster::galera("shop", "db", 3)]);
     let galera = |act: fn(&mut crate::support::world::galera::Galera)| {
-        act(world.lock().cluster("db").as_galera())
+        act(world.lock().cluster("db").as_galera());
     };
     // Two at one moment: no majority is left.
     galera(|galera| galera.kill(&[1, 2]));

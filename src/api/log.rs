@@ -231,7 +231,7 @@ mod tests {
         let lines = Arc::new(Mutex::new(Vec::new()));
         let kept = Arc::clone(&lines);
         write(&Log::new(level, move |line| {
-            kept.lock().unwrap().push(line.to_owned())
+            kept.lock().unwrap().push(line.to_owned());
         }));
         lines.lock().unwrap().clone()
     }
@@ -264,7 +264,7 @@ mod tests {
                     "POST",
                     "/api/v1/namespaces/shop/pods?",
                     &pod,
-                )
+                );
             })
         };
         assert!(told(false).is_empty());

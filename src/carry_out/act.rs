@@ -144,7 +144,7 @@ impl Hands<'_> {
                 to,
             } => {
                 self.expand(&set.namespace, (name, uid), (from, to), dry_run)
-                    .await?
+                    .await?;
             }
             Action::ReadVolumes { ordinals } => {
                 return Box::pin(self.read_volumes(seen, ordinals, dry_run)).await;
@@ -185,10 +185,10 @@ impl Hands<'_> {
                 Box::pin(self.place(seen, *ordinal, datadir, Some(mark), dry_run)).await?;
             }
             Action::Discard { ordinal, datadir } => {
-                Box::pin(self.place(seen, *ordinal, datadir, None, dry_run)).await?
+                Box::pin(self.place(seen, *ordinal, datadir, None, dry_run)).await?;
             }
             Action::Files { volumes, action } => {
-                Box::pin(self.files(seen, volumes, action, dry_run)).await?
+                Box::pin(self.files(seen, volumes, action, dry_run)).await?;
             }
             Action::Park { ordinal } => Box::pin(self.park(seen, *ordinal, dry_run)).await?,
             Action::Unpark { ordinal } => self.unpark(seen, *ordinal, dry_run).await?,
@@ -255,16 +255,16 @@ impl Hands<'_> {
             // Never the scale subresource: it skips the operator's webhook (safety F4a).
             Action::Replicas { to, .. } => {
                 self.tell(seen, |spec| spec::put(spec, "replicas", json!(to)), dry_run)
-                    .await?
+                    .await?;
             }
             Action::Fence { ordinal } => Box::pin(self.fence(seen, *ordinal, dry_run)).await?,
             Action::Evict { ordinal } => self.evict(seen, *ordinal, dry_run).await?,
             Action::Convert { ordinal } if !dry_run => self.convert(seen, *ordinal).await?,
             Action::MakeWritable { ordinal } if !dry_run => {
-                Box::pin(open(self.api, &PodRef::of(set, *ordinal))).await?
+                Box::pin(open(self.api, &PodRef::of(set, *ordinal))).await?;
             }
             Action::MakeReadOnly { ordinal } if !dry_run => {
-                Box::pin(demote(self.api, &PodRef::of(set, *ordinal))).await?
+                Box::pin(demote(self.api, &PodRef::of(set, *ordinal))).await?;
             }
             Action::BeginPrimaryMove { primary_move } if !dry_run => {
                 Box::pin(self.has_readable_account(seen, primary_move.to)).await?;
@@ -273,10 +273,10 @@ impl Hands<'_> {
                 Box::pin(self.follow(seen, ordinals, *source)).await?;
             }
             Action::FinishPrimaryMove { ordinal, from } if !dry_run => {
-                Box::pin(self.move_events(seen, *from, *ordinal)).await?
+                Box::pin(self.move_events(seen, *from, *ordinal)).await?;
             }
             Action::Promote { ordinal, semi_sync } if !dry_run => {
-                Box::pin(self.promote(seen, *ordinal, *semi_sync)).await?
+                Box::pin(self.promote(seen, *ordinal, *semi_sync)).await?;
             }
             Action::Apply { ordinal } if !dry_run => Box::pin(self.apply(seen, *ordinal)).await?,
             Action::Seal {
@@ -334,7 +334,7 @@ impl Hands<'_> {
                 }
             }
             Action::EndBootstrap { ordinal } if !dry_run => {
-                self.end_bootstrap_node(seen, *ordinal).await?
+                self.end_bootstrap_node(seen, *ordinal).await?;
             }
             Action::BeginAgain {
                 ended: Some(ordinal),

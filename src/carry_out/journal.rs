@@ -149,7 +149,7 @@ impl<'a> Held<'a> {
                     return Ok(());
                 }
                 Ok((version, found)) if self.is_ours(&found) => {
-                    (self.version, self.journal) = (version, found)
+                    (self.version, self.journal) = (version, found);
                 }
                 Ok((_, found)) => {
                     return Err(Unwritten::TakenOver(

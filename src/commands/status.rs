@@ -62,7 +62,7 @@ pub fn run(
             Scope::Namespace(api.namespace())
         };
         let mut fleet = observe::fleet(&api, scope, args.selector.as_deref(), depth, |seen| {
-            printer.value(&judged(seen))
+            printer.value(&judged(seen));
         })
         .await?;
         // The table of several clusters prints no commands.

@@ -308,7 +308,7 @@ mod tests {
                 match &mut server_of(&mut second, ordinal).galera {
                     Some(galera) => {
                         galera.status.last_committed =
-                            galera.status.last_committed.map(|seqno| seqno + 100)
+                            galera.status.last_committed.map(|seqno| seqno + 100);
                     }
                     None => server_of(&mut second, ordinal).gtid = gtids("0-10-3600", "0-10-3600"),
                 }
@@ -370,7 +370,7 @@ mod tests {
                         .pod
                         .as_mut()
                         .unwrap()
-                        .uid = "new".into()
+                        .uid = "new".into();
                 },
                 "the pod db-2 was replaced by a new one",
             ),

@@ -278,7 +278,7 @@ mod tests {
             (
                 "a claim that is mounted elsewhere",
                 |seen| {
-                    seen.objects.stateful_set.layout.mounts[0].path = "/bitnami/mariadb".to_owned()
+                    seen.objects.stateful_set.layout.mounts[0].path = "/bitnami/mariadb".to_owned();
                 },
                 "data directory: no volume, but in the container, and deleted together with it",
                 true,
@@ -300,7 +300,7 @@ mod tests {
                 "hostPath",
                 |seen| {
                     seen.objects.stateful_set.layout.mounts[0].source =
-                        VolumeSource::HostPath("/srv/db".to_owned())
+                        VolumeSource::HostPath("/srv/db".to_owned());
                 },
                 "data directory: folder /srv/db of its node (hostPath)",
                 false,

@@ -57,7 +57,7 @@ impl OwnFlags {
         };
         let mut flags = Vec::new();
         let mut give = |flag: &str, value: Option<String>| {
-            flags.extend(value.map(|value| [flag.to_owned(), value]))
+            flags.extend(value.map(|value| [flag.to_owned(), value]));
         };
         give("--kubeconfig", path(kubeconfig));
         give("--context", context.clone());

@@ -310,7 +310,7 @@ fn with_backlog() -> Shared {
             .lock()
             .cluster("db")
             .as_replication()
-            .stop_thread(ordinal)
+            .stop_thread(ordinal);
     });
     world.lock().cluster("db").as_replication().write(1, 5);
     world.lock().cluster("db").crash_loop(1);

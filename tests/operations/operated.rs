@@ -107,15 +107,15 @@ type Change = (&'static str, &'static [&'static str], fn(&mut Cluster));
 async fn what_makes_a_scale_unsafe_is_refused_and_the_object_is_not_changed() {
     let changes: [Change; 7] = [
         ("MDB776", TO_4, |cluster| {
-            cluster.tell_operator(|spec| drop(spec["replication"]["replica"].take()))
+            cluster.tell_operator(|spec| drop(spec["replication"]["replica"].take()));
         }),
         ("MDB774", TO_4, |cluster| {
-            cluster.tell_operator(|spec| spec["suspend"] = true.into())
+            cluster.tell_operator(|spec| spec["suspend"] = true.into());
         }),
         ("MDB774", TO_2, |cluster| {
             cluster
                 .operator()
-                .condition("Updated", "False", "Updating", "Updating")
+                .condition("Updated", "False", "Updating", "Updating");
         }),
         ("MDB774", TO_4, |cluster| {
             cluster.member(2).pod = Pod::Waiting {
@@ -125,7 +125,7 @@ async fn what_makes_a_scale_unsafe_is_refused_and_the_object_is_not_changed() {
         }),
         ("MDB745", &["scale", "db", "--replicas", "1", "-y"], |_| {}),
         ("MDB754", TO_2, |cluster| {
-            cluster.tell_operator(|spec| spec["replication"]["primary"]["podIndex"] = 2.into())
+            cluster.tell_operator(|spec| spec["replication"]["primary"]["podIndex"] = 2.into());
         }),
         (
             "MDB747",

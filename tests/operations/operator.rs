@@ -111,7 +111,7 @@ async fn an_operator_that_was_suspended_before_is_so_afterwards() {
 #[tokio::test]
 async fn an_operator_without_recovery_recovers_this_once() {
     let world = outage(|cluster| {
-        cluster.tell_operator(|spec| spec["galera"]["recovery"]["enabled"] = json!(false))
+        cluster.tell_operator(|spec| spec["galera"]["recovery"]["enabled"] = json!(false));
     });
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, RECOVER, 0).await;

@@ -283,7 +283,7 @@ async fn the_primary_becomes_writable_again_whatever_the_state_of_the_others() {
             cluster.as_replication().behind = Some(Behind {
                 ordinal: 0,
                 error: Some((1032, "Can't find record in 't'")),
-            })
+            });
         },
         |cluster| cluster.member(0).exec = crate::support::world::ExecState::Missing,
         |cluster| cluster.image = "mariadb:other".to_owned(),

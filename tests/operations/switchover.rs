@@ -108,7 +108,7 @@ async fn what_cannot_be_done_is_refused_before_anything_changes() {
                     .channel
                     .as_mut()
                     .unwrap()
-                    .lag_seconds = Some(40)
+                    .lag_seconds = Some(40);
             },
             &[],
             "MDB793",

@@ -288,7 +288,7 @@ async fn a_change_in_the_middle_ends_it_and_the_rest_is_kept() {
         (
             |world| {
                 world.cluster("db").volumes.guests =
-                    vec![("dump".to_owned(), "data-db-4".to_owned())]
+                    vec![("dump".to_owned(), "data-db-4".to_owned())];
             },
             "used by dump",
         ),

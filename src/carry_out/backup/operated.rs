@@ -102,7 +102,7 @@ impl Description<'_> {
             {
                 Ok(_) => {
                     spec["storage"] =
-                        json!({"volume": {"persistentVolumeClaim": {"claimName": self.name}}})
+                        json!({"volume": {"persistentVolumeClaim": {"claimName": self.name}}});
                 }
                 Err(Denied::Gone) => {}
                 Err(denied) => return Err(denied.into()),

@@ -162,7 +162,7 @@ async fn resume(
             journal.current = Some(Operation {
                 beat: beat(journal),
                 ..operation.clone()
-            })
+            });
         })
         .await
     {

@@ -160,7 +160,7 @@ fn galera_is_refused_for_each_reason() {
                     .pod
                     .as_mut()
                     .unwrap()
-                    .deletion = Some(noon())
+                    .deletion = Some(noon());
             },
             &[1],
             "db-2 is already being stopped",

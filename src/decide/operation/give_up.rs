@@ -303,7 +303,7 @@ impl Guide<'_> {
             return match now.replicas {
                 0 if stopped => self.plugin(&["start", name]),
                 0 if !is_operated => {
-                    self.plugin(&["galera", "recover", name, "--replicas", &members])
+                    self.plugin(&["galera", "recover", name, "--replicas", &members]);
                 }
                 _ => {
                     if now != before && !is_operated {
@@ -367,7 +367,7 @@ impl Guide<'_> {
                 }
             }
             Task::Scale(scale) => {
-                self.plugin(&["scale", name, "--replicas", &scale.replicas.to_string()])
+                self.plugin(&["scale", name, "--replicas", &scale.replicas.to_string()]);
             }
             _ => {}
         }

@@ -308,7 +308,7 @@ impl Procedure for Restoring {
     fn learns(&mut self, act: &Action, learned: &Learned, aborting: bool) {
         match act {
             Action::Save { file, .. } if *file == self.save_to => {
-                self.saved.clone_from(&learned.saved)
+                self.saved.clone_from(&learned.saved);
             }
             Action::Save { file, .. } => {
                 self.written = false;

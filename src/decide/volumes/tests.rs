@@ -317,7 +317,7 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
                     .pod
                     .as_mut()
                     .unwrap()
-                    .ready = false
+                    .ready = false;
             },
             "db-0 is not Ready",
         ),
@@ -329,7 +329,7 @@ fn every_member_and_the_whole_cluster_must_be_healthy() {
                     .pod
                     .as_mut()
                     .unwrap()
-                    .deletion = Some(seen.taken)
+                    .deletion = Some(seen.taken);
             },
             "being deleted",
         ),

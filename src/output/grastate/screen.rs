@@ -168,7 +168,7 @@ fn members(answer: &GrastateScreen, out: &mut Styled) {
         match (&member.losses[..], member.trust.as_str()) {
             ([], "whole") if answer.has_unread_outsiders => {}
             ([], "whole") if member.position.is_some() => {
-                said.push("a bootstrap from it loses no known data".to_owned())
+                said.push("a bootstrap from it loses no known data".to_owned());
             }
             ([], "never") => said.push("it cannot be bootstrapped".to_owned()),
             ([], _) => {}

@@ -86,9 +86,9 @@ impl ResultTable {
         for row in held {
             self.rows += 1;
             if self.vertical {
-                self.show_vertical(&row, page)
+                self.show_vertical(&row, page);
             } else {
-                self.show(&row, &widths, page)
+                self.show(&row, &widths, page);
             }
         }
         self.widths = Some(widths);

@@ -144,7 +144,7 @@ impl Service {
                 .and_then(|()| self.wait_ready(limit, &ready))
             {
                 Err(_) if left > 0 && self.process().is_none() => {
-                    std::thread::sleep(Duration::from_secs(1))
+                    std::thread::sleep(Duration::from_secs(1));
                 }
                 done => return done,
             }

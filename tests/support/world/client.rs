@@ -143,9 +143,9 @@ pub async fn run(
             .await
         {
             return if session.broken {
-                exec.reset()
+                exec.reset();
             } else {
-                exec.exit(1).await
+                exec.exit(1).await;
             };
         }
     }

@@ -71,9 +71,9 @@ impl Shared {
                 exec.stdout(&whole[..whole.len() / 2]).await;
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 return if state == ExecState::Breaks {
-                    exec.reset()
+                    exec.reset();
                 } else {
-                    exec.close().await
+                    exec.close().await;
                 };
             }
         }

@@ -169,7 +169,7 @@ impl Watch {
             match self.before.get(name) {
                 None => news.push(Ok(line("ADDED", object.clone(), version))),
                 Some(old) if old != object => {
-                    news.push(Ok(line("MODIFIED", object.clone(), version)))
+                    news.push(Ok(line("MODIFIED", object.clone(), version)));
                 }
                 Some(_) => {}
             }

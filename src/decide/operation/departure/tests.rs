@@ -92,7 +92,7 @@ fn only_a_server_that_still_ran_at_the_end_of_its_grace_period_was_killed() {
             NodeReady::Unresponsive { since: None };
     };
     let removed = |seen: &mut Snapshot| {
-        (pod(seen).deletion, pod(seen).deletion_grace) = (Some(noon()), Some(0))
+        (pod(seen).deletion, pod(seen).deletion_grace) = (Some(noon()), Some(0));
     };
     for (what, checks, took, killed) in [
         (
@@ -177,7 +177,7 @@ fn only_a_server_that_still_ran_at_the_end_of_its_grace_period_was_killed() {
         assert_eq!(departure.outstayed(), killed, "{what}");
     }
     let hurried = |seen: &mut Snapshot| {
-        (pod(seen).deletion, pod(seen).deletion_grace) = (Some(at(2)), Some(2))
+        (pod(seen).deletion, pod(seen).deletion_grace) = (Some(at(2)), Some(2));
     };
     let departures = after(&[with(going(1), hurried), replaced(3)]);
     assert!(

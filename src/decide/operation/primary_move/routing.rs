@@ -21,7 +21,7 @@ pub fn services(seen: &Snapshot) -> Result<BTreeMap<Ordinal, Vec<String>>, Why> 
         match (pinned(seen, service), selected_role(seen, service)) {
             (Some(ordinal), _) if !service.is_for_readers() => all.push((ordinal, &service.name)),
             (None, Some(label)) => {
-                all.extend(holders(seen, &label).map(|ordinal| (ordinal, service.name.as_str())))
+                all.extend(holders(seen, &label).map(|ordinal| (ordinal, service.name.as_str())));
             }
             (Some(_), _) | (None, None) => {}
         }

@@ -535,7 +535,7 @@ impl Procedure for Replacing {
     fn learns(&mut self, act: &Action, learned: &Learned, _aborting: bool) {
         match act {
             Action::Read { .. } if self.reached < Reached::Starting => {
-                self.learns_files(&learned.files)
+                self.learns_files(&learned.files);
             }
             Action::Files { action, .. } => {
                 self.archives += u32::from(matches!(action, FileAction::Archive { .. }));

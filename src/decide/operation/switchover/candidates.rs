@@ -38,7 +38,7 @@ pub fn choose(
         match judge(ordinal)? {
             None => return Ok(Ok(ordinal)),
             Some(obstacle @ PromotionObstacle::Candidate(_)) => {
-                against.push(obstacle.because().to_owned())
+                against.push(obstacle.because().to_owned());
             }
             // It is the same for every other one.
             Some(obstacle) => {

@@ -19,13 +19,13 @@ fn no_pod_is_ended_that_takes_its_data_along() {
     type Change = fn(&mut Snapshot);
     let changes: [(&str, Change); 4] = [
         ("mounted elsewhere", |seen| {
-            seen.objects.stateful_set.layout.mounts[0].path = "/bitnami/mariadb".to_owned()
+            seen.objects.stateful_set.layout.mounts[0].path = "/bitnami/mariadb".to_owned();
         }),
         ("emptyDir", |seen| {
-            seen.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir
+            seen.objects.stateful_set.layout.mounts[0].source = VolumeSource::EmptyDir;
         }),
         ("no volume", |seen| {
-            seen.objects.stateful_set.layout.mounts.clear()
+            seen.objects.stateful_set.layout.mounts.clear();
         }),
         ("redo log", |seen| {
             let folders = [

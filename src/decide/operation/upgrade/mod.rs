@@ -412,7 +412,7 @@ impl Procedure for Upgrade {
             Action::Rollout { to, .. } => self.rollouts = vec![to.clone()],
             Action::Try { .. } => self.tried.clone_from(&learned.tried),
             Action::BeginPrimaryMove { primary_move } => {
-                self.primary_move = Some(primary_move.clone())
+                self.primary_move = Some(primary_move.clone());
             }
             Action::MovePrimary { to: primary } => {
                 self.formation = Formation::Replication {

@@ -315,7 +315,7 @@ pub(super) fn cases() -> Vec<Case> {
             },
             miss: |seen| {
                 galera_of(seen, 1).status.local_state =
-                    crate::model::wsrep::LocalState::DonorDesynced
+                    crate::model::wsrep::LocalState::DonorDesynced;
             },
         },
         Case {

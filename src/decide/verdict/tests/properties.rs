@@ -88,7 +88,7 @@ fn damage(seen: &mut Snapshot, what: u32, ordinal: u32, why: &Why) {
             .as_ref()
             .is_some_and(|pod| !pod.containers.is_empty()) =>
         {
-            crash(seen, ordinal, "OOMKilled", 137)
+            crash(seen, ordinal, "OOMKilled", 137);
         }
         12 => seen.objects.stateful_set.replicas += 1,
         13 => seen.objects.stateful_set.start += 1,

@@ -247,7 +247,7 @@ pub(super) fn cases() -> Vec<Case> {
             rule: &rule::NO_GTID,
             base,
             hit: |seen| {
-                (1..3).for_each(|ordinal| server_of(seen, ordinal).channels[0].uses_gtid = false)
+                (1..3).for_each(|ordinal| server_of(seen, ordinal).channels[0].uses_gtid = false);
             },
             miss: |seen| replica(seen).uses_gtid = false,
         },
@@ -300,7 +300,7 @@ pub(super) fn cases() -> Vec<Case> {
             hit: |seen| server_of(seen, 2).skips_errors = vec!["slave_skip_errors: ALL".to_owned()],
             // A primary has nothing to skip.
             miss: |seen| {
-                server_of(seen, 0).skips_errors = vec!["slave_skip_errors: ALL".to_owned()]
+                server_of(seen, 0).skips_errors = vec!["slave_skip_errors: ALL".to_owned()];
             },
         },
         Case {
@@ -315,7 +315,7 @@ pub(super) fn cases() -> Vec<Case> {
             base,
             hit: |seen| replica(seen).uses_gtid = false,
             miss: |seen| {
-                (1..3).for_each(|ordinal| server_of(seen, ordinal).channels[0].uses_gtid = false)
+                (1..3).for_each(|ordinal| server_of(seen, ordinal).channels[0].uses_gtid = false);
             },
         },
         Case {

@@ -42,7 +42,7 @@ pub(super) fn cases() -> Vec<Case> {
             },
             miss: |seen| {
                 seen.objects.claims =
-                    Fact::Unknown(Why::Forbidden("list persistentvolumeclaims".to_owned()))
+                    Fact::Unknown(Why::Forbidden("list persistentvolumeclaims".to_owned()));
             },
         },
         Case {
@@ -102,27 +102,27 @@ pub(super) fn cases() -> Vec<Case> {
                         seen,
                         n,
                         Why::Forbidden("create pods/exec in namespace shop".to_owned()),
-                    )
+                    );
                 });
             },
             miss: |seen| {
-                seen.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()))
+                seen.objects.nodes = Fact::Unknown(Why::Forbidden("list nodes".to_owned()));
             },
         },
         obstacle(&unseen::WRONG_PASSWORD, |seen| {
-            obstruct(seen, 1, Obstacle::WrongPassword)
+            obstruct(seen, 1, Obstacle::WrongPassword);
         }),
         obstacle(&unseen::NO_PASSWORD, |seen| {
-            obstruct(seen, 1, Obstacle::NoPassword)
+            obstruct(seen, 1, Obstacle::NoPassword);
         }),
         obstacle(&unseen::NO_CLIENT, |seen| {
-            obstruct(seen, 1, Obstacle::NoClient)
+            obstruct(seen, 1, Obstacle::NoClient);
         }),
         obstacle(&unseen::TOO_MANY_CONNECTIONS, |seen| {
-            obstruct(seen, 1, Obstacle::AccountLimit)
+            obstruct(seen, 1, Obstacle::AccountLimit);
         }),
         obstacle(&unseen::TLS_DISAGREES, |seen| {
-            obstruct(seen, 1, Obstacle::Tls)
+            obstruct(seen, 1, Obstacle::Tls);
         }),
         Case {
             rule: &unseen::NO_SOCKET,

@@ -230,10 +230,10 @@ fn what_closes_the_safe_way_is_a_refusal_that_names_it() {
     type Change = fn(&mut Snapshot);
     let outwards: [(&str, &str, Change); 13] = [
         ("MDB776", "bootstrapFrom", |seen| {
-            view_of(seen).spec.seeds_from = None
+            view_of(seen).spec.seeds_from = None;
         }),
         ("MDB777", "pvc\", \"prune", |seen| {
-            claims(seen).push(named("data-db-4"))
+            claims(seen).push(named("data-db-4"));
         }),
         (
             "MDB777",
@@ -241,25 +241,25 @@ fn what_closes_the_safe_way_is_a_refusal_that_names_it() {
             |seen| claims(seen).push(named("db-pb-scaleout")),
         ),
         ("MDB777", "physicalbackups.k8s.mariadb.com", |seen| {
-            backups(seen).push(backup("JobComplete"))
+            backups(seen).push(backup("JobComplete"));
         }),
         ("MDB774", "\"unsuspend\"", |seen| {
-            view_of(seen).spec.suspended = true
+            view_of(seen).spec.suspended = true;
         }),
         ("MDB774", "Updated", |seen| {
-            says(seen, "Updated", false, "Updating")
+            says(seen, "Updated", false, "Updating");
         }),
         ("MDB774", "ScaleOutError", |seen| {
-            says(seen, "ScaledOut", false, "ScaleOutError")
+            says(seen, "ScaledOut", false, "ScaleOutError");
         }),
         ("MDB774", "ResizingStorage", |seen| {
-            says(seen, "StorageResized", false, "ResizingStorage")
+            says(seen, "StorageResized", false, "ResizingStorage");
         }),
         ("MDB774", "ReplicaRecovering", |seen| {
-            says(seen, "ReplicaRecovered", false, "ReplicaRecovering")
+            says(seen, "ReplicaRecovered", false, "ReplicaRecovering");
         }),
         ("MDB774", "move from db-0 to db-1", |seen| {
-            view_of(seen).spec.primary_index = Some(Ordinal(1))
+            view_of(seen).spec.primary_index = Some(Ordinal(1));
         }),
         (
             "MDB774",
@@ -278,10 +278,10 @@ fn what_closes_the_safe_way_is_a_refusal_that_names_it() {
                 .pod
                 .as_mut()
                 .unwrap()
-                .ready = false
+                .ready = false;
         }),
         ("MDB774", "{\\\"spec\\\":{\\\"replicas\\\":3}}", |seen| {
-            view_of(seen).spec.replicas = 4
+            view_of(seen).spec.replicas = 4;
         }),
     ];
     for (code, words, change) in outwards {
@@ -325,12 +325,12 @@ fn a_failed_scale_out_is_cancelled_at_once_and_reported() {
     type Change = fn(&mut Snapshot);
     let fails: [(&str, Change); 4] = [
         ("ScaleOutError", |seen| {
-            says(seen, "ScaledOut", false, "ScaleOutError")
+            says(seen, "ScaledOut", false, "ScaleOutError");
         }),
         ("JobFailed", |seen| backups(seen).push(backup("JobFailed"))),
         ("Updating", |seen| says(seen, "Updated", false, "Updating")),
         ("move from db-0 to db-1", |seen| {
-            view_of(seen).spec.primary_index = Some(Ordinal(1))
+            view_of(seen).spec.primary_index = Some(Ordinal(1));
         }),
     ];
     for (words, change) in fails {

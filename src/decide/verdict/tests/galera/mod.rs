@@ -277,7 +277,7 @@ pub(super) fn cases() -> Vec<Case> {
             },
             miss: |seen| {
                 files_of(seen, 0).bootstrap_switches =
-                    vec!["flag --wsrep-new-cluster of the running server".to_owned()]
+                    vec!["flag --wsrep-new-cluster of the running server".to_owned()];
             },
         },
         Case {
@@ -296,7 +296,7 @@ pub(super) fn cases() -> Vec<Case> {
                 (0..3).for_each(|ordinal| galera_of(seen, ordinal).status.cached_downto = None);
             },
             miss: |seen| {
-                (1..3).for_each(|ordinal| galera_of(seen, ordinal).status.cached_downto = None)
+                (1..3).for_each(|ordinal| galera_of(seen, ordinal).status.cached_downto = None);
             },
         },
         Case {

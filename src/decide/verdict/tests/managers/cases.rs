@@ -34,7 +34,7 @@ fn operator() -> Vec<Case> {
                     "Failed",
                     "Error reconciling SQL: Grant not found",
                     1,
-                )
+                );
             },
         },
         Case {
@@ -48,7 +48,7 @@ fn operator() -> Vec<Case> {
                     "Failed",
                     "Error reconciling Replication: timeout",
                     300,
-                )
+                );
             },
             miss: |seen| {
                 believe(
@@ -58,7 +58,7 @@ fn operator() -> Vec<Case> {
                     "Failed",
                     "Error reconciling SQL: Grant not found",
                     1,
-                )
+                );
             },
         },
         Case {
@@ -79,7 +79,7 @@ fn operator() -> Vec<Case> {
                     "ArchiveBinlogs",
                     "Archived binlogs",
                     30,
-                )
+                );
             },
         },
         Case {
@@ -138,7 +138,7 @@ fn operator() -> Vec<Case> {
             // Kept after the recovery has ended.
             miss: |seen| {
                 view_of(seen).status.recovery =
-                    Some(crate::model::operator::GaleraRecovery::default())
+                    Some(crate::model::operator::GaleraRecovery::default());
             },
         },
         Case {
@@ -269,7 +269,7 @@ fn primaries() -> Vec<Case> {
                     "SwitchPrimary",
                     "Switchover complete",
                     5,
-                )
+                );
             },
         },
         Case {
@@ -400,7 +400,7 @@ fn backups() -> Vec<Case> {
                     "Failed",
                     "MariaDB not ready",
                     60,
-                ))
+                ));
             },
             miss: nothing,
         },
