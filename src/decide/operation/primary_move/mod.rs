@@ -338,7 +338,9 @@ impl PrimaryMove {
     /// Whether every server has applied what the read-only old primary has logged. An empty position would prove nothing (V38).
     fn all_have_it(&self, seen: &Snapshot, old: &Server) -> Result<(), String> {
         let (had, source) = (&old.gtid.binlog_pos, seen.pod_name(self.from));
-        if had.is_empty() {
+        // After a physical restore, the binary logs are empty until the first write.
+        let has_written_nothing = old.binlog.enabled && old.gtid.current_pos.is_empty();
+        if had.is_empty() && !has_written_nothing {
             return Err(format!("the GTID position of {source} is not known"));
         }
         if !had.is_where(&old.gtid.current_pos) {

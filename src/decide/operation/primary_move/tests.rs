@@ -234,6 +234,11 @@ fn a_replica_that_lacks_anything_is_not_promoted() {
             .contains("is not known"),
         "an empty position proves nothing"
     );
+    server_of(&mut seen, 0).gtid.current_pos = "".parse().unwrap();
+    assert!(
+        ids(&primary_move, &seen).is_ok(),
+        "nothing was ever written"
+    );
     let mut both = cluster();
     let server = server_of(&mut both, 1);
     (server.read_only, server.channels) = (false, Vec::new());
