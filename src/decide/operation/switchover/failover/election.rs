@@ -115,12 +115,25 @@ pub fn detached(seen: &Snapshot, from: Ordinal, to: Ordinal) -> Vec<(Ordinal, St
             "has received transactions that {} lacks ({gtids})",
             seen.pod_name(to)
         )),
-        None => broken(seen, ordinal).or_else(|| cannot_attach(seen, ordinal, to)),
+        None => broken(seen, ordinal)
+            .or_else(|| diverged_alone(seen, ordinal, to))
+            .or_else(|| cannot_attach(seen, ordinal, to)),
     };
     replicas(seen, from)
         .filter(|(ordinal, _)| *ordinal != to)
         .filter_map(|(ordinal, _)| Some((ordinal, reason(ordinal)?)))
         .collect()
+}
+
+/// Why a server without a source must not become a replica of `to`: it has written transactions of
+/// its own, and would keep them unnoticed.
+fn diverged_alone(seen: &Snapshot, ordinal: Ordinal, to: Ordinal) -> Option<String> {
+    let own = server(seen, ordinal).filter(|own| own.channels.is_empty())?;
+    let errant = written_alone(own, server(seen, to)?)?;
+    Some(format!(
+        "has transactions that {} lacks ({errant})",
+        seen.pod_name(to)
+    ))
 }
 
 /// The replicas that can be promoted, the best first: the least loss, no writes of its own, the most replicas, the least left to apply.

@@ -217,3 +217,21 @@ fn no_server_is_promoted_beside_a_writable_replica() {
             .contains("SET GLOBAL read_only = ON")
     );
 }
+
+#[test]
+fn a_server_without_a_source_is_attached_only_without_transactions_of_its_own() {
+    let mut seen = unresponsive_primary();
+    server_of(&mut seen, 2).channels.clear();
+    assert_eq!(detached(&seen, Ordinal(0), Ordinal(1)), []);
+
+    let stray = server_of(&mut seen, 2);
+    let own = format!("0-{}-9000", stray.server_id).parse().unwrap();
+    stray.gtid.binlog_state.0.push(own);
+    let left_out = detached(&seen, Ordinal(0), Ordinal(1));
+    assert!(
+        left_out[0]
+            .1
+            .starts_with("has transactions that db-1 lacks"),
+        "{left_out:?}"
+    );
+}
