@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::model::grastate::Grastate;
-use crate::model::kubernetes::{Pod, StatefulSet};
+use crate::model::kubernetes::{Owner, Pod, StatefulSet};
 use crate::model::names::Ordinal;
 
 use super::containers::{recoverer, small};
@@ -503,7 +503,10 @@ impl Template<'_> {
                     && mounts(with, &mount["name"])
             })
         };
+        // That of mariadb-operator gets every volume of the server, but requires a token, and writes only to a PVC.
+        let is_operated = self.set.owner.as_ref().and_then(Owner::operator).is_some();
         list(&self.template["spec"]["initContainers"])
+            .filter(|container| !(is_operated && container["name"] == "init"))
             .filter(|container| {
                 container["restartPolicy"] != "Always" && shares(container, database)
             })

@@ -11,7 +11,7 @@ use super::*;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{ContainerState, Node, NodeReady};
 use crate::model::snapshot::Snapshot;
-use crate::model::testing::{healthy_galera, stateful_set};
+use crate::model::testing::{healthy_galera, operated_replication, stateful_set};
 
 /// A template with everything that a helper must leave out or change.
 fn template() -> Value {
@@ -678,4 +678,20 @@ fn a_pod_that_admission_changed_is_not_accepted() {
     let mut writable = helper.pod();
     writable["spec"]["volumes"][0]["persistentVolumeClaim"]["readOnly"] = json!(false);
     assert!(accepted(&helper, &writable).is_err());
+}
+
+#[test]
+fn the_init_container_of_the_operator_does_not_run_in_a_helper() {
+    let mut template = template();
+    template["spec"]["initContainers"][0]["name"] = json!("init");
+    let count_init_containers = |seen: &Snapshot| {
+        let helpers = Template {
+            set: &seen.objects.stateful_set,
+            template: &template,
+        };
+        helpers.initial(helpers.database().unwrap(), None).len()
+    };
+
+    assert_eq!(count_init_containers(&healthy_galera()), 1);
+    assert_eq!(count_init_containers(&operated_replication()), 0);
 }
