@@ -225,7 +225,8 @@ mod tests {
         let run = ledger.claim().unwrap();
         assert!(run.is_some());
         assert!(ledger.claim().unwrap().is_none());
-        drop(run);
+        // Closing is not enough: a process that another test is starting has a copy of the descriptor.
+        run.unwrap().unlock().unwrap();
         assert!(ledger.claim().unwrap().is_some());
     }
 
