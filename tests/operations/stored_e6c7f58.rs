@@ -104,7 +104,7 @@ const OPERATIONS: [Interrupted; 7] = [
             "/pruning/items/0/uid",
             "/pruning/items/1/uid",
             "/pruning/set",
-            "/pruning/survivors/galera/stateUuid",
+            "/pruning/survivors",
         ],
         is_finished: |world| {
             world.lock().cluster("db").volumes.deleted == ["data-db-3", "data-db-4"]
