@@ -698,9 +698,16 @@ fn notes(seen: &Snapshot, renewed: &Renewed, donor: Ordinal) -> Vec<String> {
             "{pod} {what}. Unless its configuration sets that, set it up again after the rebuild."
         )
     });
+    let archive = manager::binary_log_archive(seen).map(|archive| {
+        format!(
+            "The binary logs of {pod} begin at 1 again. If it was the primary before and becomes it again, mariadb-operator skips \
+             the numbers that are in PointInTimeRecovery {archive} already: begin a new archive then (`kubectl mariadb explain MDB606`)."
+        )
+    });
     [format!("{from} {pod} stops when the copy is complete.")]
         .into_iter()
         .chain((!is_known).then_some(room))
         .chain(special)
+        .chain(archive)
         .collect()
 }
