@@ -19,7 +19,9 @@ use faults::{Fault, Scenario, Shape};
 use site::ObstacleKind;
 use user::{Defect, User};
 
-/// Seeds beyond those of the single faults. Each of them combines two or three faults.
+/// Seeds beyond those of the single faults. Each of them combines two or three faults. Seed 256 is
+/// a known dead end: one replica has lost its volume, the other one its source, and so no server
+/// knows the replication account.
 fn combination_count() -> u64 {
     if is_exhaustive() { 190 } else { 10 }
 }
@@ -83,6 +85,10 @@ async fn two_faults_do_not_block_each_others_repair() {
         (Galera, [(Interrupted("restart db"), 0), (HungServer, 1)]),
         (Galera, [(QuorumLost, 2), (ScaledToZero, 2)]),
         (Galera, [(Disconnected, 0), (killed, 2)]),
+        (
+            Galera,
+            [(Obstacle(ObstacleKind::NodeDestroyed), 2), (Outage, 1)],
+        ),
         (Replication, [(HungServer, 1), (DuplicateKey, 2)]),
         (Replication, [(HungPrimary, 0), (HungServer, 2)]),
     ];

@@ -246,30 +246,7 @@ impl Scenario {
             site.let_time_pass();
             site.with_cluster(write_as_clients);
         }
-        spare_node_in_outage(&site);
         site
-    }
-}
-
-/// A Galera outage together with a destroyed volume is not generated: `galera bootstrap` waits for
-/// every member, and cannot give one a new volume. In an outage, the node only reboots.
-fn spare_node_in_outage(site: &Site) {
-    let is_outage = site.with_cluster(|cluster| match &cluster.engine {
-        Engine::Galera(galera) => {
-            galera.primaries().is_empty() || cluster.bootstrap_node().is_some()
-        }
-        Engine::Gtid(_) => false,
-    });
-    if !is_outage {
-        return;
-    }
-
-    let mut surroundings = site.surroundings();
-    surroundings.destroyed_volume = None;
-    for obstacle in &mut surroundings.obstacles {
-        if obstacle.kind == ObstacleKind::NodeDestroyed {
-            obstacle.kind = ObstacleKind::NodeReboots;
-        }
     }
 }
 

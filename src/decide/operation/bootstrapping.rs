@@ -26,6 +26,7 @@ use super::init_containers::after_blocked_start;
 use super::memo::Memo;
 use super::plan::{Decision, Plan, Refusal, Step};
 use super::procedure::Completion;
+use super::rebuild::volume;
 use super::recover::{reading, starts_with};
 use super::stopped::{BootstrapNode, Closed};
 
@@ -456,7 +457,7 @@ fn joining(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode, joined: 
     while joined < others(memo, bootstrap_node) {
         let from = beside(memo, bootstrap_node, joined);
         let next = Ordinal(from.start + joined);
-        steps.extend(mark(seen, memo, next));
+        steps.extend(discard_given_up_data(seen, memo, next));
         let rest = beside(memo, bootstrap_node, others(memo, bootstrap_node))
             .ordinals()
             .skip_while(|ordinal| *ordinal <= next);
@@ -521,11 +522,24 @@ fn rejoining(seen: &Snapshot, memo: &Memo, bootstrap_node: BootstrapNode) -> BTr
         .collect()
 }
 
+/// The steps before the start of a member whose data was given up. A volume that is lost with its
+/// node is replaced, because no pod could ever start on it.
+fn discard_given_up_data(seen: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Vec<Step> {
+    if !memo.recovery.unread.contains_key(&ordinal) {
+        return Vec::new();
+    }
+
+    let replacement = match volume::lost(seen, ordinal) {
+        Ok(Ok(lost)) => volume::replace(seen, ordinal, &lost).ok(),
+        Ok(Err(_)) | Err(_) => None,
+    };
+    replacement.unwrap_or_else(|| mark(seen, memo, ordinal).into_iter().collect())
+}
+
 /// A member whose data could not be read and was given up is marked before its server starts, so that it takes an SST. With a position of
 /// its own it might take an IST and keep rows that no other member has, and nothing would show them. A deleted PVC returns empty and
 /// requires no mark.
 fn mark(seen: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Option<Step> {
-    memo.recovery.unread.get(&ordinal)?;
     let set = &seen.objects.stateful_set;
     let own: Vec<String> = set.claims_of(ordinal).collect();
     if seen
@@ -579,7 +593,7 @@ fn take_over(seen: &Snapshot, memo: &Memo, now: Range) -> Vec<Step> {
         } else {
             (now.with(more), Ordinal(now.start + now.replicas))
         };
-        steps.extend(mark(seen, memo, pod));
+        steps.extend(discard_given_up_data(seen, memo, pod));
         let pod = seen.pod_name(pod);
         let say = format!("let the StatefulSet start {pod}, and wait until it is Synced");
         steps.push(Step {

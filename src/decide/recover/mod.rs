@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::model::galera::Groups;
+use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::Topology;
@@ -279,6 +280,18 @@ fn of_all_down(findings: &[Finding]) -> Route {
     }
 }
 
+/// Whether the StatefulSet does not create this pod, because it waits for a lower one that is not
+/// Ready. Waiting cannot bring it back. As after a total outage, its volume shows whether a server
+/// still runs on it.
+fn is_held_back(seen: &Snapshot, ordinal: Ordinal) -> bool {
+    let pod_of = |ordinal: &Ordinal| seen.members.get(ordinal)?.pod.as_ref();
+    let mut lower = seen.members.keys().filter(|other| **other < ordinal);
+
+    seen.objects.stateful_set.pod_management == PodManagement::OrderedReady
+        && pod_of(&ordinal).is_none()
+        && lower.any(|other| pod_of(other).is_some_and(|pod| !pod.ready))
+}
+
 /// Servers respond, and none is Primary. They become Primary by themselves when the others return, unless these are proven dead.
 fn of_component(seen: &Snapshot, groups: &Groups, findings: &[Finding]) -> Route {
     let component = &groups.components[0];
@@ -311,7 +324,10 @@ fn of_component(seen: &Snapshot, groups: &Groups, findings: &[Finding]) -> Route
         about(findings, &seen.pod_name(ordinal), is_any(LEFT_FOR_GOOD)).is_some()
     };
     let accounted = |ordinal: &Ordinal| {
-        dead.contains(ordinal) || standing(seen, *ordinal) == Standing::Quiet || has_left(*ordinal)
+        dead.contains(ordinal)
+            || standing(seen, *ordinal) == Standing::Quiet
+            || has_left(*ordinal)
+            || is_held_back(seen, *ordinal)
     };
     let then = missing.iter().all(accounted).then(|| {
         groups

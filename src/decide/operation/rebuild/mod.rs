@@ -10,7 +10,7 @@ pub mod replica;
 mod source;
 #[cfg(test)]
 mod tests;
-mod volume;
+pub(super) mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
 
