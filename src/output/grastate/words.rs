@@ -289,6 +289,8 @@ pub(super) fn operator(report: &GrastateReport) -> String {
 pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
     let name = report.seen.target.name.as_str();
     let again = |more: &[&str]| plugin(&[&["galera", "grastate", name], more].concat());
+    // Its refusal names what a bootstrap would lose, and the command that accepts that.
+    let recover = || NextCommand::plugin(&recovery_arguments(&report.seen));
     let explain = |rule: &Rule| plugin(&["explain", rule.code]);
     if matches!(report.stopped, Some(HelpersNotCreated::NoTerminal)) {
         let recovers = report
@@ -316,21 +318,21 @@ pub(super) fn next(report: &GrastateReport) -> Vec<NextCommand> {
     };
     // The recovery reads other StatefulSets, and prints the way on before it bootstraps anything.
     if let [NoElectionReason::OutsideMembers(_)] = reasons[..] {
-        return vec![NextCommand::plugin(&recovery_arguments(&report.seen))];
+        return vec![recover()];
     }
     let mut next = Vec::new();
     if reasons
         .iter()
         .any(|reason| matches!(reason, NoElectionReason::Histories(_)))
     {
-        next.push(explain(&rules::galera::HISTORIES_ON_DISK));
+        next.extend([recover(), explain(&rules::galera::HISTORIES_ON_DISK)]);
     } else if reasons.iter().any(|reason| {
         matches!(
             reason,
             NoElectionReason::DistrustedAhead { .. } | NoElectionReason::NoneComplete
         )
     }) {
-        next.push(explain(&rules::galera::DISTRUSTED));
+        next.extend([recover(), explain(&rules::galera::DISTRUSTED)]);
     } else if matches!(
         report.stopped,
         Some(HelpersNotCreated::DryRun | HelpersNotCreated::Declined)

@@ -157,7 +157,9 @@ fn away(name: &str, node: &str) -> Refusal {
         "the node {node} with the data of {name} does not respond; that does not prove that it is lost"
     );
     Refusal::new(&rules::NODE_AWAY, summary)
-        .because([format!("node {node}: NotReady")])
+        .because([format!(
+            "node {node}: NotReady. Add the taint only when you know that the machine is off"
+        )])
         .kubectl(&format!("describe node {node}"))
         .kubectl(&format!(
             "taint node {node} {OUT_OF_SERVICE}=nodeshutdown:NoExecute"

@@ -70,7 +70,9 @@ fn on_node(seen: &Snapshot, from: Ordinal, node: &Node, next: &str) -> Refusal {
     let summary =
         format!("the node {node} does not respond, so {pod} may still run there and accept writes");
     Refusal::new(&rules::PRIMARY_MAY_RUN, summary)
-        .because([format!("node {node}: NotReady")])
+        .because([format!(
+            "node {node}: NotReady. Add the taint only when you know that the machine is off"
+        )])
         .kubectl(&format!(
             "taint node {node} {OUT_OF_SERVICE}=nodeshutdown:NoExecute"
         ))
