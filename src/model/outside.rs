@@ -30,6 +30,8 @@ pub struct OtherSet {
     /// No address links the two StatefulSets. They only share their governing Service, so the
     /// state UUIDs decide whether they are one cluster.
     pub is_presumed: bool,
+    /// `wsrep_cluster_address` of the first StatefulSet is known to name it, so its pods find it.
+    pub is_named: bool,
 }
 
 impl OtherSet {

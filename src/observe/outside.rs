@@ -41,6 +41,10 @@ pub async fn outside_members(api: &Api, home: &Target, depth: Depth) -> Result<O
             Ok(snapshot) if may_run_galera(&snapshot) => outside.sets.push(OtherSet {
                 snapshot,
                 is_presumed: links.presumed_sets.contains(target),
+                is_named: links
+                    .sets
+                    .get(target)
+                    .is_some_and(|hosts| !hosts.is_empty()),
             }),
             Ok(_) => {}
             Err(_) => {

@@ -142,6 +142,20 @@ pub(super) fn wait_for_stopping_pods(snapshot: &Snapshot) -> Option<Decision> {
     Some(wait(format!("{} is stopping", stopping.name), LEAVE))
 }
 
+/// A further sentence if the pods of the StatefulSet `name` would not find those of `other`.
+fn address_advice(name: &str, other: &OtherSet) -> String {
+    if other.is_named {
+        return String::new();
+    }
+
+    let set = &other.snapshot.objects.stateful_set;
+    let pod = other.snapshot.pod_name(Ordinal(set.start));
+    format!(
+        " Before they start, make sure that wsrep_cluster_address of {name} contains {pod}.{}.{}: otherwise they do not find it.",
+        set.service_name, set.namespace
+    )
+}
+
 /// The outside members, compared with the member that is to be bootstrapped.
 pub(super) struct OutsideCheck<'a> {
     snapshot: &'a Snapshot,
@@ -276,10 +290,10 @@ impl<'a> OutsideCheck<'a> {
                 vec![command_about(set, home, &format!("status {other}"))],
             );
         }
-        if set_with(&|kind, _| matches!(kind, ConflictKind::Primary { .. })).is_some() {
+        if let Some(set) = set_with(&|kind, _| matches!(kind, ConflictKind::Primary { .. })) {
             let advice =
                 format!("No bootstrap is required: the pods of {name} join when they start.");
-            return (advice, self.commands_to_join());
+            return (advice + &address_advice(name, set), self.commands_to_join());
         }
         if let Some(set) = set_with(&|kind, _| *kind == ConflictKind::MayBePrimary) {
             let status = format!("status {}", set.snapshot.target.name);
@@ -294,7 +308,8 @@ impl<'a> OutsideCheck<'a> {
             let advice =
                 format!("Recover {other} first. Then start the pods of {name}: they join it.");
             let recover = command_about(set, home, &recovery_arguments(&set.snapshot));
-            return (advice, [vec![recover], self.commands_to_join()].concat());
+            let commands = [vec![recover], self.commands_to_join()].concat();
+            return (advice + &address_advice(name, set), commands);
         }
 
         self.way_without_other_set()

@@ -28,6 +28,20 @@ pub fn other_set_stopped_last(stage: &Stage) -> Result<()> {
     let refused = run(stage, &RECOVER)?;
     refused.refused("MDB767")?;
 
+    // Only the other StatefulSet names this one, so the refusal asks for one more address.
+    let address = format!("{other_pod}.db.{}", cluster.namespace);
+    ensure!(
+        refused.document.to_string().contains(&address),
+        "{:#}",
+        refused.document
+    );
+    let configuration = cluster.get("configmap/db")?["data"]["db.cnf"]
+        .as_str()
+        .unwrap_or_default()
+        .replace("gcomm://", &format!("gcomm://{address},"));
+    let patch = json!({"data": {"db.cnf": configuration}}).to_string();
+    cluster.kubectl(&["patch", "configmap/db", "--type=merge", "-p", &patch])?;
+
     for command in refused.document["next"].as_array().into_iter().flatten() {
         let words: Vec<&str> = command.as_str().unwrap_or_default().split(' ').collect();
         match words[..] {
