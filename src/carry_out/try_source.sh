@@ -1,3 +1,4 @@
+# shellcheck shell=sh disable=SC2154
 # Logs in to another server as a replica would. POSIX sh, after client.sh and common.sh.
 # Set by the caller: password, statements.
 

@@ -78,8 +78,17 @@ async fn the_set_that_stopped_last_is_recovered_first() {
         );
 
         let refused = played(&server, RECOVER_FROM_ZERO, 5).await;
-        insta::allow_duplicates! {
-            insta::assert_snapshot!("recover_other_set_ahead", without_waits(&refused.text(&server)));
+        if own_hosts.contains("other") {
+            insta::allow_duplicates! {
+                insta::assert_snapshot!("recover_other_set_ahead", without_waits(&refused.text(&server)));
+            }
+        } else {
+            let advice = "wsrep_cluster_address of db contains other-0.other.shop";
+            assert!(
+                unwrapped(&refused.stdout).contains(advice),
+                "{}",
+                refused.stdout
+            );
         }
 
         let recovered = follow(&server, printed_commands(&refused)[0], 0).await;
