@@ -122,7 +122,7 @@ impl Habit {
             let first = objects
                 .iter()
                 .find(|object| object["kind"] == "StatefulSet");
-            objects.extend(first.map(second_set));
+            objects.extend(first.map(second_set).into_iter().flatten());
         }
         objects
     }
@@ -221,14 +221,21 @@ fn add_waiting_init_container(pod: &mut Value) {
     );
 }
 
-fn second_set(first: &Value) -> Value {
+/// A StatefulSet like `first`, whose configuration names only the pods of `first`, and its Service.
+fn second_set(first: &Value) -> [Value; 2] {
     let labels = json!({"app": Habit::SECOND_SET});
     let mut set = first.clone();
     set["metadata"]["name"] = json!(Habit::SECOND_SET);
     set["spec"]["replicas"] = json!(0);
     set["spec"]["selector"]["matchLabels"] = labels.clone();
-    set["spec"]["template"]["metadata"]["labels"] = labels;
-    set
+    set["spec"]["template"]["metadata"]["labels"] = labels.clone();
+    set["spec"]["serviceName"] = json!(Habit::SECOND_SET);
+
+    let service = json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": {"name": Habit::SECOND_SET},
+        "spec": {"clusterIP": "None", "publishNotReadyAddresses": true, "selector": labels},
+    });
+    [service, set]
 }
 
 /// The password comes from a file; the image's own health check needs none.

@@ -29,7 +29,7 @@ pub fn other_set_stopped_last(stage: &Stage) -> Result<()> {
     refused.refused("MDB767")?;
 
     // Only the other StatefulSet names this one, so the refusal asks for one more address.
-    let address = format!("{other_pod}.db.{}", cluster.namespace);
+    let address = format!("{other_pod}.{OTHER}.{}", cluster.namespace);
     ensure!(
         refused.document.to_string().contains(&address),
         "{:#}",
