@@ -1,0 +1,56 @@
+//! `backup create`.
+
+use std::time::Duration;
+
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use clap::{Args, ValueEnum, ValueHint};
+
+use crate::cli::duration;
+use crate::cli::pod_name::PodName;
+use crate::model::place::Destination;
+use crate::model::target_name::TargetName;
+
+fn destination() -> impl TypedValueParser<Value = Destination> {
+    OsStringValueParser::new().try_map(Destination::parse)
+}
+
+/// Back up the databases of a cluster
+///
+/// The backup is made on a replica, or on a Galera member, while clients continue to read and write.
+///
+/// A logical backup is a dump in SQL. It contains tables, views, routines, events and triggers, but no accounts. A physical one is a copy of
+/// all files of the server, made by mariadb-backup: faster for large databases. A snapshot is a VolumeSnapshot of the server's PVC, taken
+/// while that server blocks commits. `--to-time` accepts the last two.
+///
+/// The backup appears when it is complete. Its description is stored beside it as FILE.json, with its checksum and position.
+#[derive(Args, Clone, Debug)]
+pub struct Create {
+    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    pub target: Option<TargetName>,
+    /// Local file to create, pvc/NAME[/FILE], s3://BUCKET/KEY or volumesnapshot/NAME. backup/NAME or physicalbackup/NAME: mariadb-operator
+    /// makes the backup now, as this object of it describes [default: a local file or a snapshot, named by cluster and time]
+    #[arg(id = "new_file", long = "to", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = destination())]
+    pub to: Option<Destination>,
+    /// How the backup is made [default: logical, or snapshot for volumesnapshot/NAME]
+    #[arg(long, value_enum)]
+    pub method: Option<BackupMethod>,
+    /// VolumeSnapshotClass of a snapshot [default: the default class]
+    #[arg(long, value_name = "NAME")]
+    pub snapshot_class: Option<String>,
+    /// Server to back up [default: a replica, or a Synced member]
+    #[arg(id = "pod", long = "from", value_name = "POD")]
+    pub from: Option<PodName>,
+    /// Back up only this database; may be repeated [default: all]
+    #[arg(short = 'D', long, value_name = "NAME")]
+    pub database: Vec<String>,
+    /// Time limit for the whole command; 0: no limit
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "0")]
+    pub timeout: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum BackupMethod {
+    Logical,
+    Physical,
+    Snapshot,
+}

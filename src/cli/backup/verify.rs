@@ -1,0 +1,33 @@
+//! `backup verify`.
+
+use clap::{Args, ValueEnum, ValueHint};
+
+use super::{Beside, place};
+use crate::model::place::Place;
+
+/// Check that a backup is complete, or that a server starts on it
+///
+/// Snapshots have no checksum, nor have the files of mariadb-operator and other programs (`*.sql`, `*.xb`, also compressed): they require
+/// `--level start`.
+#[derive(Args, Clone, Debug)]
+pub struct Verify {
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME
+    #[arg(value_hint = ValueHint::FilePath, value_parser = place())]
+    pub file: Place,
+    /// How much is checked
+    #[arg(long, value_enum, default_value_t)]
+    pub level: Level,
+    #[command(flatten)]
+    pub beside: Beside,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Level {
+    /// The file is as it was made
+    #[default]
+    Checksum,
+    /// A helper pod extracts a physical backup, and applies its redo log
+    Prepare,
+    /// A temporary server is started on the backup, and reads every table
+    Start,
+}
