@@ -13,6 +13,7 @@ use crate::model::gtid::Errant;
 
 use super::SEND;
 use super::file::Part;
+use super::replay::BINLOG;
 
 const ERRANT: &str = include_str!("errant.sh");
 
@@ -34,7 +35,7 @@ pub async fn save(
     let script = in_pod::script(
         api,
         &[("to", "")],
-        &[SEND, ERRANT],
+        &[SEND, BINLOG, ERRANT],
         &format!("errant {}", starts.join(" ")),
     );
     let mut part = Part::create(file).map_err(local)?;

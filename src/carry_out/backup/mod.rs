@@ -7,6 +7,7 @@ mod file;
 pub mod operated;
 mod relay;
 mod replace;
+mod replay;
 mod restore;
 mod schemas;
 pub mod snapshot;
