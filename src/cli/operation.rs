@@ -10,7 +10,7 @@ use super::backup::place;
 use super::duration;
 use super::pod_name::PodName;
 use super::write::Write;
-use crate::model::place::Place;
+use crate::model::backup::place::Place;
 use crate::model::target_name::TargetName;
 
 // Commands that begin an operation.

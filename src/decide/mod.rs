@@ -1,14 +1,13 @@
 //! What it means and what to do. Pure, like `model/`.
 
+pub mod backup;
 pub mod can_stop;
 pub mod disputed_primary;
-pub mod dump;
 pub mod election;
 pub mod errant;
 mod exit;
 pub mod finding;
 pub mod helper;
-pub mod logs;
 pub mod operation;
 pub mod recover;
 pub mod rules;

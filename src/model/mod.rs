@@ -22,7 +22,6 @@ pub mod names;
 pub mod operator;
 pub mod operator_version;
 pub mod outside;
-pub mod place;
 pub mod position;
 pub mod quantity;
 pub mod quorum;

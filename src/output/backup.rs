@@ -10,10 +10,10 @@ use super::age::duration;
 use super::style::Label;
 use super::styled::{Column, Span, Styled};
 use crate::failure::Exit;
+use crate::model::backup::place::{OnClaim, Place};
 use crate::model::backup::{Backup, Compression, Database, Stored, listed as names_of};
 use crate::model::names::Target;
 use crate::model::operator::BackupKind;
-use crate::model::place::{OnClaim, Place};
 use crate::model::transfer::Bytes;
 
 /// A backup, complete and unchanged.

@@ -8,7 +8,7 @@ use super::age::age;
 use super::status::LastBackupStatus;
 use super::style::Label;
 use super::styled::{Column, Span, Styled};
-use crate::decide::logs::window;
+use crate::decide::backup::logs::window;
 use crate::decide::schedules::{Schedule, ScheduleState};
 use crate::failure::Exit;
 use crate::model::backup::Backup;

@@ -5,13 +5,13 @@ use crate::api::transfer::value;
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
 use crate::carry_out::seed::COPY;
-use crate::decide::dump::Awaited;
+use crate::decide::backup::source::Awaited;
 use crate::decide::helper::{BACKUPS, CONTAINER, DRILL, HelperKind, listens_to, way_to};
+use crate::model::backup::place::{OnClaim, Place};
 use crate::model::backup::{Backup, Contents, Method};
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::place::{OnClaim, Place};
 use crate::model::snapshot::Snapshot;
 
 use super::relay::{Side, relay};

@@ -22,12 +22,12 @@ use crate::decide::helper::{
 use crate::decide::operation::replace::files::{
     FileAction, RESTORE_LABEL, RestorePoint, RestoreVolumes,
 };
+use crate::model::backup::place::{OnClaim, Place};
 use crate::model::backup::{Backup, Compression, Dump, Method, Origin};
 use crate::model::fact::Why;
 use crate::model::grastate::Grastate;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::place::{OnClaim, Place};
 use crate::model::snapshot::Snapshot;
 use crate::model::undertaking::JOURNAL_LABEL;
 

@@ -4,7 +4,7 @@ use jiff::{Span, Timestamp};
 
 use crate::api::Api;
 use crate::api::transfer::value;
-use crate::decide::logs::{Window, window};
+use crate::decide::backup::logs::{Window, window};
 use crate::model::backup::Backup;
 use crate::model::changes::{Change, Replay};
 use crate::model::fact::Why;

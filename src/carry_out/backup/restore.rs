@@ -9,7 +9,7 @@ use crate::api::writes::Denied;
 use crate::carry_out::act::Hands;
 use crate::carry_out::drain::release;
 use crate::carry_out::server::{Connection, close, open, told};
-use crate::decide::dump::Awaited;
+use crate::decide::backup::source::Awaited;
 use crate::decide::operation::learned::Saved;
 use crate::model::backup::{Dump, is_database_name};
 use crate::model::fact::Why;

@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum, ValueHint};
 
 use crate::cli::duration;
 use crate::cli::pod_name::PodName;
-use crate::model::place::Destination;
+use crate::model::backup::place::Destination;
 use crate::model::target_name::TargetName;
 
 fn destination() -> impl TypedValueParser<Value = Destination> {

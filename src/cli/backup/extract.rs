@@ -6,7 +6,7 @@ use clap::{Args, ValueHint};
 use jiff::Timestamp;
 
 use super::{Beside, place};
-use crate::model::place::Place;
+use crate::model::backup::place::Place;
 
 /// Make a dump from a backup: of some databases, or as of a later time
 ///

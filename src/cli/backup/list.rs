@@ -3,7 +3,7 @@
 use clap::{Args, ValueHint};
 
 use super::{Beside, place};
-use crate::model::place::Place;
+use crate::model::backup::place::Place;
 
 /// List the backups in a folder, on a PVC or in a bucket, the newest first
 ///

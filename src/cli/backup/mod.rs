@@ -13,7 +13,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{Args, Subcommand};
 
 use super::duration;
-use crate::model::place::Place;
+use crate::model::backup::place::Place;
 use crate::model::target_name::TargetName;
 
 pub use create::{BackupMethod, Create};

@@ -3,7 +3,7 @@
 use clap::{Args, ValueHint};
 
 use super::place;
-use crate::model::place::Place;
+use crate::model::backup::place::Place;
 use crate::model::target_name::TargetName;
 
 /// Show the last backup of a cluster, its schedules, and the times that can be restored

@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum, ValueHint};
 
 use super::{Beside, place};
-use crate::model::place::Place;
+use crate::model::backup::place::Place;
 
 /// Check that a backup is complete, or that a server starts on it
 ///

@@ -6,7 +6,7 @@ use crate::carry_out::backup::bucket::ObjectStore;
 use crate::carry_out::backup::{described, intact, remove};
 use crate::failure::{Failure, Kind};
 use crate::model::backup::Backup;
-use crate::model::place::{OnClaim, Place};
+use crate::model::backup::place::{OnClaim, Place};
 use crate::output::Printer;
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, until_interrupted};

@@ -13,15 +13,15 @@ use crate::cli::write::DryRun;
 use crate::commands::backup::{
     Extraction, Near, Site, failed, fetch, file_of, free, last, whole as whole_file,
 };
-use crate::decide::logs::window;
+use crate::decide::backup::logs::window;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::replace::ReplaceRequest;
 use crate::decide::operation::replace::files::RestorePoint;
 use crate::decide::operation::restore::{Replacement, obstacle};
 use crate::decide::rules::restore::STANDBY;
 use crate::failure::{Exit, Failure, Kind};
+use crate::model::backup::place::{OnClaim, Place};
 use crate::model::backup::{Backup, Method};
-use crate::model::place::{OnClaim, Place};
 use crate::observe::{self, Depth};
 use crate::output::Printer;
 use crate::output::transfer::ExpectedSize;

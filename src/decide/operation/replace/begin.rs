@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::decide::logs::window;
+use crate::decide::backup::logs::window;
 use crate::decide::operation::action::Range;
 use crate::decide::operation::formation::server;
 use crate::decide::operation::manager;

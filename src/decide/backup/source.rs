@@ -8,7 +8,7 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::model::topology::{Primary, Topology};
 
-use super::sql::{ChosenRole, On, ServerChoice, SqlEffect, choose, synced};
+use crate::decide::sql::{ChosenRole, On, ServerChoice, SqlEffect, choose, synced};
 
 /// A replica if there is one, so that the primary is spared. Of a Galera cluster the last Synced member: Services that select a single one
 /// usually select the first.

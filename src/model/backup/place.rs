@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::operator::BackupKind;
+use crate::model::operator::BackupKind;
 
 /// A local file or folder, a PVC, a bucket, or a VolumeSnapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,7 @@
 //! Backups: where they are stored, and the description beside each.
 
+pub mod place;
+
 use std::fmt::Display;
 
 use jiff::Timestamp;

@@ -1,0 +1,273 @@
+//! What a backup contains, and the script that makes it on a server.
+
+use futures::future::join_all;
+use jiff::Timestamp;
+
+use crate::api::script::quoted;
+use crate::api::transfer::value;
+use crate::api::writes::Denied;
+use crate::api::{Api, PodRef};
+use crate::carry_out::in_pod;
+use crate::carry_out::seed::COPY;
+use crate::carry_out::server::Connection;
+use crate::decide::backup::source::Awaited;
+use crate::model::backup::{Backup, Compression, Contents, Dump, Method, Origin};
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+use crate::model::position::Position;
+use crate::model::server::Server;
+use crate::model::snapshot::Snapshot;
+use crate::process::Clock;
+
+use super::schemas::Schemas;
+use super::{SEND, second};
+
+/// How long a server may take to apply what the others had committed. In seconds.
+const CATCHES_UP: u32 = 60;
+
+/// What a server contains, with its own databases, once it has what is awaited.
+///
+/// # Errors
+/// [`Denied`].
+pub async fn contents(api: &Api, pod: &PodRef, awaited: &Awaited) -> Result<Contents, Denied> {
+    let mut connection = Connection::open(api, pod).await?;
+    match awaited {
+        Awaited::Nothing => {}
+        // The next query waits.
+        Awaited::Members => drop(connection.tell("SET SESSION wsrep_sync_wait = 1").await?),
+        Awaited::Position(position) => {
+            let rows = connection
+                .tell(&format!(
+                    "SELECT MASTER_GTID_WAIT('{position}', {CATCHES_UP})"
+                ))
+                .await?;
+            if rows.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
+                let why = format!(
+                    "{} has not applied {position} of its primary within {CATCHES_UP} s",
+                    pod.name
+                );
+                return Err(Denied::Refused(why));
+            }
+        }
+    }
+    let databases = Schemas::read(api, pod, &mut connection).await?.databases;
+    let lower = connection.tell("SELECT @@lower_case_table_names").await?;
+    connection.end();
+
+    let lower_case_table_names = lower
+        .concat()
+        .pop()
+        .flatten()
+        .and_then(|setting| setting.parse().ok())
+        .ok_or_else(|| Denied::Lost("lower_case_table_names is not readable".to_owned()))?;
+    Ok(Contents {
+        databases,
+        lower_case_table_names,
+        events: Vec::new(),
+    })
+}
+
+/// The names of the scheduled events that run, on whichever server. Those of a server that cannot be asked are missing.
+pub async fn events(api: &Api, seen: &Snapshot) -> Vec<String> {
+    let is_source = |server: &Server| server.channels.is_empty();
+    let sources = seen
+        .members
+        .iter()
+        .filter(|(_, member)| member.server.known().is_ok_and(is_source));
+    let running = sources.map(async |(ordinal, _)| {
+        let mut connection =
+            Connection::open(api, &PodRef::of(&seen.objects.stateful_set, *ordinal))
+                .await
+                .ok()?;
+        let rows = connection
+            .tell("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
+            .await
+            .ok()?;
+        connection.end();
+        Some(
+            rows.into_iter()
+                .flatten()
+                .flatten()
+                .collect::<Vec<String>>(),
+        )
+    });
+    join_all(running)
+        .await
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect()
+}
+
+/// A `sed` program that enables these events in a dump of a server that has them disabled.
+fn enabling(events: &[String]) -> String {
+    let escaped = |letter: char| {
+        "/\\.*[]^$"
+            .contains(letter)
+            .then_some('\\')
+            .into_iter()
+            .chain([letter])
+    };
+    let one = |name: &String| {
+        let name: String = name.chars().flat_map(escaped).collect();
+        format!(
+            "/^\\/\\*!50106 CREATE\\*\\/ .* EVENT `{name}` ON SCHEDULE /s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /\n"
+        )
+    };
+    events
+        .iter()
+        .filter(|name| !name.contains('\n'))
+        .map(one)
+        .collect()
+}
+
+/// A server that is backed up.
+pub struct Order<'a> {
+    pub api: &'a Api,
+    pub pod: PodRef,
+    /// Its address, for a backup to a PVC.
+    pub ip: Option<String>,
+    pub method: Method,
+    /// Whether a dump can contain a GTID position: that of the server's binary log.
+    pub has_binlog: bool,
+    pub contents: Contents,
+    pub origin: Option<Origin>,
+    pub galera_position: Option<Position>,
+    /// Of a temporary server: since when its contents do not change any more, and their GTID position.
+    pub as_of: Option<(Timestamp, Option<String>)>,
+    pub clock: Clock,
+}
+
+/// A backup that has arrived.
+pub(super) struct Sent {
+    pub dump: Dump,
+    pub left_out: Vec<String>,
+    pub gtid: Option<String>,
+    /// When a physical copy ended, by the clock of the server: binary logs have the same times.
+    pub ended: Option<Timestamp>,
+}
+
+impl<'a> Order<'a> {
+    /// A member of a cluster.
+    ///
+    /// # Errors
+    /// Its server is not known.
+    pub fn of(api: &'a Api, seen: &Snapshot, ordinal: Ordinal, clock: Clock) -> Result<Self, Why> {
+        let pod = PodRef::of(&seen.objects.stateful_set, ordinal);
+        let ip = seen
+            .members
+            .get(&ordinal)
+            .and_then(|member| member.pod.as_ref()?.ip.clone());
+        let server = seen
+            .members
+            .get(&ordinal)
+            .map(|member| member.server.known())
+            .transpose()
+            .map_err(Clone::clone)?;
+        let server =
+            server.ok_or_else(|| Why::NotRunning(format!("there is no pod {}", pod.name)))?;
+        let origin = Origin {
+            namespace: seen.target.namespace.clone(),
+            name: seen.target.name.clone(),
+            pod: pod.name.clone(),
+            server_version: server.version.to_string(),
+        };
+        let (method, has_binlog) = (Method::Logical, server.binlog.enabled);
+        Ok(Self {
+            api,
+            pod,
+            ip,
+            method,
+            has_binlog,
+            contents: Contents::default(),
+            origin: Some(origin),
+            galera_position: server.galera_position(),
+            as_of: None,
+            clock,
+        })
+    }
+
+    pub(super) fn described(&self, began: Timestamp, sent: Sent) -> Backup {
+        let (as_of, gtid) = self.as_of.clone().unwrap_or((began, sent.gtid));
+        Backup {
+            format: self.method.format(),
+            method: self.method,
+            origin: self.origin.clone(),
+            galera_position: self.galera_position,
+            began: as_of,
+            ended: sent.ended.unwrap_or_else(|| second(self.clock)),
+            gtid,
+            contents: self.contents.clone(),
+            dump: sent.dump,
+            left_out: sent.left_out,
+        }
+    }
+
+    /// The script that sends the backup. `to`: the address for `socat`; empty: it is printed.
+    pub(super) fn script(&self, to: &str) -> String {
+        let position = if self.has_binlog {
+            "--master-data=2 --gtid"
+        } else {
+            ""
+        };
+        let call = match self.method {
+            Method::Logical => {
+                let names: Vec<String> = self
+                    .contents
+                    .databases
+                    .iter()
+                    .map(|database| quoted(&database.name))
+                    .collect();
+                format!("dump {}", names.join(" "))
+            }
+            Method::Physical | Method::Snapshot | Method::Offline => "copy".to_owned(),
+        };
+        let enabling = enabling(&self.contents.events);
+        in_pod::script(
+            self.api,
+            &[
+                ("position", position),
+                ("to", to),
+                ("packer", ""),
+                ("enabling", &enabling),
+            ],
+            &[COPY, SEND],
+            &call,
+        )
+    }
+}
+
+impl Sent {
+    /// `said`: the values that the sending script printed.
+    pub(super) fn new(said: &str, size_bytes: u64, sha256: String) -> Result<Self, Why> {
+        let compression = value(said, "compression").and_then(Compression::of);
+        let compression = compression
+            .ok_or_else(|| Why::Failed("the compression of the backup is unknown".to_owned()))?;
+        let ended =
+            value(said, "clock").and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
+        let left_out = said
+            .lines()
+            .filter_map(|line| line.strip_prefix("kubectl-mariadb: left out "))
+            .map(str::to_owned)
+            .collect();
+        Ok(Self {
+            dump: Dump {
+                compression: Some(compression),
+                size_bytes,
+                sha256: Some(sha256),
+            },
+            left_out,
+            gtid: gtid(said),
+            ended,
+        })
+    }
+}
+
+/// In a comment of a dump: `-- SET GLOBAL gtid_slave_pos='0-100-7';`.
+fn gtid(said: &str) -> Option<String> {
+    let (_, after) = said.split_once("gtid_slave_pos='")?;
+    after
+        .split_once('\'')
+        .map(|(position, _)| position.to_owned())
+        .filter(|position| !position.is_empty())
+}
