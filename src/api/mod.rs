@@ -24,6 +24,7 @@ pub mod custody;
 pub mod deployments;
 pub mod disruption;
 pub mod exec;
+pub mod feed;
 pub mod flags;
 pub mod groups;
 pub mod log;

@@ -144,10 +144,10 @@ pub async fn send(
 
 /// Makes a script print its exit code if it fails. The exec itself does not report the end of a
 /// script that has left input unread.
-const REPORT_FAILURE: &str =
+pub(super) const REPORT_FAILURE: &str =
     r#"trap 'code=$?; [ $code = 0 ] || echo "kubectl-mariadb: exit $code" >&2' EXIT"#;
 
-async fn open(api: &Api, pod: &PodRef, script: &str) -> Result<Duplex, Why> {
+pub(super) async fn open(api: &Api, pod: &PodRef, script: &str) -> Result<Duplex, Why> {
     api.fresh_credential().await;
     let mut exec = Duplex::new(
         ExecChannel::open(api, pod, &LOADER)
@@ -158,7 +158,9 @@ async fn open(api: &Api, pod: &PodRef, script: &str) -> Result<Duplex, Why> {
     Ok(exec)
 }
 
-async fn arrival(next: impl Future<Output = Result<Arrival, String>>) -> Result<Arrival, Why> {
+pub(super) async fn arrival(
+    next: impl Future<Output = Result<Arrival, String>>,
+) -> Result<Arrival, Why> {
     timeout(SILENCE, next)
         .await
         .map_err(|_| Why::TimedOut(SILENCE))?
@@ -166,7 +168,7 @@ async fn arrival(next: impl Future<Output = Result<Arrival, String>>) -> Result<
 }
 
 /// `None`: everything so far was sent.
-async fn sent(exec: &mut Duplex) -> Result<Option<Arrival>, Why> {
+pub(super) async fn sent(exec: &mut Duplex) -> Result<Option<Arrival>, Why> {
     timeout(SILENCE, exec.sent())
         .await
         .map_err(|_| Why::TimedOut(SILENCE))?

@@ -9,6 +9,7 @@ pub mod comparison;
 pub mod custody;
 pub mod disk;
 pub mod disruption;
+pub mod dump;
 pub mod fact;
 pub mod folders;
 pub mod galera;

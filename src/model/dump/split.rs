@@ -1,0 +1,339 @@
+//! Splits one file at its delimiters. Only the current statement is in memory.
+
+use std::sync::Arc;
+
+use memchr::{memchr, memchr_iter, memchr2, memmem};
+
+use crate::model::sql::Quoting;
+
+use super::meaning::can_contain_statements;
+use super::tokens::{begins_line_comment, decode, has_escapes, is_blank};
+use super::{Chunks, DumpError, Location, MAX_STATEMENT};
+
+/// The first lines of newer dumps, which forbid commands of the client.
+const SANDBOX_LINES: [&[u8]; 2] = [br"/*M!999999\-", br"/*!999999\-"];
+
+/// A part of a file.
+pub(super) enum Entry {
+    Statement(Vec<u8>),
+    /// A line with nothing but a comment.
+    Comment(String),
+    /// `source FILE`.
+    Source(String),
+    Sandbox,
+}
+
+pub(super) struct Splitter {
+    chunks: Chunks,
+    buffer: Vec<u8>,
+    /// The number of bytes of the buffer that were consumed. All offsets count from there.
+    consumed: usize,
+    location: Location,
+    pub(super) delimiter: Vec<u8>,
+    /// Whether lines end with CRLF. `None`: no line has ended outside of a string yet.
+    has_crlf: Option<bool>,
+    pub(super) max_statement: usize,
+}
+
+impl Splitter {
+    pub(super) fn new(chunks: Chunks, file: Option<Arc<str>>) -> Self {
+        Self {
+            chunks,
+            buffer: Vec::new(),
+            consumed: 0,
+            location: Location { file, line: 1 },
+            delimiter: b";".to_vec(),
+            has_crlf: None,
+            max_statement: MAX_STATEMENT,
+        }
+    }
+
+    pub(super) fn next_entry(
+        &mut self,
+        quoting: Quoting,
+    ) -> Result<Option<(Location, Entry)>, DumpError> {
+        loop {
+            let Some(&first) = self.peek(0, 1)?.first() else {
+                return Ok(None);
+            };
+            if is_blank(first) {
+                self.skip_blank()?;
+                continue;
+            }
+
+            let location = self.location.clone();
+            if let Some(entry) = self.read_entry(quoting)? {
+                return Ok(Some((location, entry)));
+            }
+        }
+    }
+
+    /// Reads what begins at the current offset. `None`: it means nothing to the caller.
+    fn read_entry(&mut self, quoting: Quoting) -> Result<Option<Entry>, DumpError> {
+        let head = self.peek(0, 16)?;
+        let is_command = |name: &str| {
+            head.split_at_checked(name.len())
+                .is_some_and(|(word, rest)| {
+                    word.eq_ignore_ascii_case(name.as_bytes())
+                        && rest.first().is_none_or(|byte| is_blank(*byte))
+                })
+        };
+
+        // At the beginning of a statement, the client does not require a blank after the dashes.
+        if head.starts_with(b"#") || head.starts_with(b"--") {
+            return Ok(Some(Entry::Comment(self.take_line()?)));
+        }
+        if SANDBOX_LINES.iter().any(|line| head.starts_with(line)) {
+            let length = self.end_of_comment(0)?;
+            self.consume(length);
+            return Ok(Some(Entry::Sandbox));
+        }
+        if begins_plain_comment(head) {
+            let length = self.end_of_comment(0)?;
+            self.consume(length);
+            return Ok(None);
+        }
+        if is_command("delimiter") {
+            return self.change_delimiter().map(|()| None);
+        }
+        if is_command("source") || is_command(r"\.") {
+            let line = self.take_line()?;
+            let name = line.split_once([' ', '\t']).map_or("", |(_, name)| name);
+            let name = name.trim_end_matches(';').trim();
+            return Ok(Some(Entry::Source(name.to_owned())));
+        }
+
+        // `USE` is a command of the client, too, and then needs no delimiter.
+        if is_command("use") {
+            let length = self.end_of_line(0)?;
+            if memmem::find(&self.rest()[..length], &self.delimiter).is_none() && length > 4 {
+                return Ok(Some(Entry::Statement(self.take(length))));
+            }
+        }
+        self.read_statement(quoting).map(Some)
+    }
+
+    fn read_statement(&mut self, quoting: Quoting) -> Result<Entry, DumpError> {
+        let mut is_special = [false; 256];
+        for byte in b"'\"`#-/\\;".iter().chain(&self.delimiter[..1]) {
+            is_special[usize::from(*byte)] = true;
+        }
+
+        let mut offset = 0;
+        let mut is_compound = false;
+        let (length, delimiter_length) = loop {
+            let special = |bytes: &[u8]| bytes.iter().position(|it| is_special[usize::from(*it)]);
+            let Some(found) = self.find(offset, special)? else {
+                break (self.rest().len(), 0);
+            };
+            self.peek(found, self.delimiter.len().max(4))?;
+
+            let ahead = &self.rest()[found..];
+            if ahead.starts_with(&self.delimiter) {
+                break (found, self.delimiter.len());
+            }
+            offset = match *ahead {
+                [quote @ (b'\'' | b'"' | b'`'), ..] => self.end_of_quote(found, quote, quoting)?,
+                // The server would run these statements one by one, too.
+                [b';', ..] if !is_compound => {
+                    is_compound = can_contain_statements(&self.rest()[..found], quoting);
+                    if !is_compound {
+                        break (found, 1);
+                    }
+                    found + 1
+                }
+                [b'\\', b'g' | b'G', ..] => break (found, 2),
+                // Short for NULL, and the command by which mariadb-binlog sets the character set.
+                [b'\\', b'N' | b'C', ..] => found + 2,
+                [b'\\', ..] => return Err(self.client_command(found)),
+                _ if begins_line_comment(ahead) => self.end_of_line(found)?,
+                _ if begins_plain_comment(ahead) => self.end_of_comment(found)?,
+                _ => found + 1,
+            };
+        };
+        if length > self.max_statement {
+            return Err(DumpError::TooLarge(self.location.clone()));
+        }
+
+        let mut text = self.take(length);
+        self.consume(delimiter_length);
+        if delimiter_length == 0 {
+            // It may end with a comment.
+            text.push(b'\n');
+        }
+        if self.has_crlf.is_none() {
+            self.note_line_end()?;
+        }
+        if self.has_crlf == Some(true) {
+            remove_carriage_returns(&mut text);
+        }
+        Ok(Entry::Statement(text))
+    }
+
+    fn change_delimiter(&mut self) -> Result<(), DumpError> {
+        let location = self.location.clone();
+        let line = self.take_line()?;
+        let word = line.split_whitespace().nth(1);
+        let word = word.map(|word| word.trim_matches(['\'', '"', '`']));
+        match word {
+            Some(word) if !word.is_empty() && !word.contains('\\') => {
+                self.delimiter = word.into();
+                Ok(())
+            }
+            _ => Err(DumpError::Delimiter(location)),
+        }
+    }
+
+    fn client_command(&self, offset: usize) -> DumpError {
+        let command = decode(&self.rest()[offset..self.rest().len().min(offset + 2)]);
+        DumpError::ClientCommand {
+            at: self.location_of(offset),
+            command: command.replace(char::is_control, ""),
+        }
+    }
+
+    /// The offset after the closing quote. A doubled quote counts as the beginning of another text.
+    fn end_of_quote(
+        &mut self,
+        start: usize,
+        quote: u8,
+        quoting: Quoting,
+    ) -> Result<usize, DumpError> {
+        let escape = if has_escapes(quote, quoting) {
+            b'\\'
+        } else {
+            quote
+        };
+        let mut offset = start + 1;
+        while let Some(found) = self.find(offset, |bytes| memchr2(quote, escape, bytes))? {
+            if self.rest()[found] == quote {
+                return Ok(found + 1);
+            }
+            offset = found + 2;
+        }
+        Err(DumpError::Unclosed(self.location_of(start)))
+    }
+
+    fn end_of_comment(&mut self, start: usize) -> Result<usize, DumpError> {
+        let mut offset = start + 2;
+        while let Some(star) = self.find(offset, |bytes| memchr(b'*', bytes))? {
+            if self.peek(star, 2)?.starts_with(b"*/") {
+                return Ok(star + 2);
+            }
+            offset = star + 1;
+        }
+        Err(DumpError::Unclosed(self.location_of(start)))
+    }
+
+    /// The offset of the next line feed, or of the end of the file.
+    fn end_of_line(&mut self, start: usize) -> Result<usize, DumpError> {
+        let found = self.find(start, |bytes| memchr(b'\n', bytes))?;
+        Ok(found.unwrap_or(self.rest().len()))
+    }
+
+    fn skip_blank(&mut self) -> Result<(), DumpError> {
+        self.note_line_end()?;
+        self.consume(1);
+        Ok(())
+    }
+
+    /// The first line end between two statements tells how the lines of the file end.
+    fn note_line_end(&mut self) -> Result<(), DumpError> {
+        let has_crlf = match self.peek(0, 2)? {
+            [b'\r', b'\n', ..] => Some(true),
+            [b'\n', ..] => Some(false),
+            _ => None,
+        };
+        self.has_crlf = self.has_crlf.or(has_crlf);
+        Ok(())
+    }
+
+    fn take_line(&mut self) -> Result<String, DumpError> {
+        let end = self.end_of_line(0)?;
+        let length = self.rest()[..end].trim_ascii_end().len();
+        Ok(decode(&self.take(length)))
+    }
+
+    fn take(&mut self, length: usize) -> Vec<u8> {
+        let text = self.rest()[..length].to_vec();
+        self.consume(length);
+        text
+    }
+
+    fn consume(&mut self, length: usize) {
+        self.location.line = self.line_of(length);
+        self.consumed += length;
+    }
+
+    fn line_of(&self, offset: usize) -> u64 {
+        self.location.line + memchr_iter(b'\n', &self.rest()[..offset]).count() as u64
+    }
+
+    fn location_of(&self, offset: usize) -> Location {
+        Location {
+            file: self.location.file.clone(),
+            line: self.line_of(offset),
+        }
+    }
+
+    fn rest(&self) -> &[u8] {
+        &self.buffer[self.consumed..]
+    }
+
+    /// At least `length` bytes from `offset` on, unless the file ends before.
+    fn peek(&mut self, offset: usize, length: usize) -> Result<&[u8], DumpError> {
+        while self.rest().len() < offset + length && self.fill()? {}
+        Ok(&self.rest()[offset..])
+    }
+
+    /// The offset of the first byte from `offset` on that `search` finds.
+    fn find(
+        &mut self,
+        mut offset: usize,
+        search: impl Fn(&[u8]) -> Option<usize>,
+    ) -> Result<Option<usize>, DumpError> {
+        loop {
+            if let Some(found) = self.rest().get(offset..).and_then(&search) {
+                return Ok(Some(offset + found));
+            }
+            offset = offset.max(self.rest().len());
+            if offset > self.max_statement {
+                return Err(DumpError::TooLarge(self.location.clone()));
+            }
+            if !self.fill()? {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Reads more. `false`: the file has ended.
+    fn fill(&mut self) -> Result<bool, DumpError> {
+        let Some(chunk) = self.chunks.next().transpose()? else {
+            return Ok(false);
+        };
+        self.buffer.drain(..self.consumed);
+        self.consumed = 0;
+        self.buffer.extend_from_slice(&chunk);
+        Ok(true)
+    }
+}
+
+/// The client finds delimiters inside of version comments, but not inside of other comments.
+fn begins_plain_comment(text: &[u8]) -> bool {
+    text.starts_with(b"/*") && !text.starts_with(b"/*!") && !text.starts_with(b"/*M!")
+}
+
+/// Reverts the conversion of a file to CRLF, as the client does.
+fn remove_carriage_returns(text: &mut Vec<u8>) {
+    if memchr(b'\r', text).is_none() {
+        return;
+    }
+    let mut kept = 0;
+    for index in 0..text.len() {
+        if !text[index..].starts_with(b"\r\n") {
+            text[kept] = text[index];
+            kept += 1;
+        }
+    }
+    text.truncate(kept);
+}

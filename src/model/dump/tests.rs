@@ -1,0 +1,237 @@
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use super::meaning::{Meaning, ObjectKind, RowChange, Variable};
+use super::values::InsertedRows;
+use super::{DumpError, DumpReader, Statement};
+
+fn read_in_chunks(file: &[u8], size: usize) -> Result<Vec<Statement>, DumpError> {
+    let chunks: Vec<_> = file.chunks(size).map(|it| Ok(it.to_vec())).collect();
+    DumpReader::new(Box::new(chunks.into_iter())).collect()
+}
+
+fn read(file: &str) -> Vec<Statement> {
+    read_in_chunks(file.as_bytes(), 3).unwrap()
+}
+
+fn texts(file: &str) -> Vec<String> {
+    let text = |statement: Statement| String::from_utf8(statement.text).unwrap();
+    read(file).into_iter().map(text).collect()
+}
+
+#[test]
+fn statements_end_where_the_client_ends_them() {
+    for (file, expected) in [
+        ("DO 1;;DO 2\\G DO 3", &["DO 1", "DO 2", "DO 3\n"][..]),
+        ("DO ';\\';', `;\\`, \";\";", &["DO ';\\';', `;\\`, \";\""]),
+        ("--no blank\n# it's\n/* ; */ DO 1 -- ;\n;", &["DO 1 -- ;\n"]),
+        ("DO 1--1;DO \\N;", &["DO 1--1", "DO \\N"]),
+        (
+            "/*M!999999\\- enable the sandbox mode */ \nDO 1;",
+            &["DO 1"],
+        ),
+        ("use shop\nDO 1;", &["use shop", "DO 1"]),
+        (
+            "DELIMITER $$\nDROP PROCEDURE p; CREATE PROCEDURE p() BEGIN DO 1; END$$\ndelimiter ;\nDO 2;",
+            &[
+                "DROP PROCEDURE p",
+                "CREATE PROCEDURE p() BEGIN DO 1; END",
+                "DO 2",
+            ],
+        ),
+        (
+            "SET @m=@@sql_mode, sql_mode='NO_BACKSLASH_ESCAPES';DO '\\';SET sql_mode=@m;DO '\\';';",
+            &[
+                "SET @m=@@sql_mode, sql_mode='NO_BACKSLASH_ESCAPES'",
+                "DO '\\'",
+                "SET sql_mode=@m",
+                "DO '\\';'",
+            ],
+        ),
+    ] {
+        assert_eq!(texts(file), expected, "{file}");
+    }
+}
+
+#[test]
+fn only_a_crlf_file_loses_carriage_returns() {
+    assert_eq!(texts("DO 'a\r\nb\rc';\r\n"), ["DO 'a\nb\rc'"]);
+    assert_eq!(texts("DO 'a\r\nb';\n"), ["DO 'a\r\nb'"]);
+}
+
+#[test]
+fn the_header_of_a_dump_names_its_database() {
+    let file = "-- MariaDB dump 10.19\r\n-- Host: db    Database: shop\r\nDO 1;\r\nUSE `a``b`;\r\nDO 2;\r\n-- Dump completed\r\n\r\n";
+    let databases: Vec<_> = read(file)
+        .iter()
+        .map(|it| it.database.to_string())
+        .collect();
+    assert_eq!(databases, ["shop", "shop", "a`b"]);
+}
+
+#[test]
+fn a_file_is_cut_only_if_its_producer_writes_an_end() {
+    let prologue = "/*!40014 SET @OLD_UNIQUE_CHECKS=@@UNIQUE_CHECKS, UNIQUE_CHECKS=0 */;";
+    let epilogue = "/*!40014 SET UNIQUE_CHECKS=@OLD_UNIQUE_CHECKS */;";
+    let error = |file: String| read_in_chunks(file.as_bytes(), 64).err();
+
+    assert_eq!(error(format!("{prologue}DO 1;")), Some(DumpError::Cut));
+    assert_eq!(error(format!("{prologue}DO 1;{epilogue}")), None);
+    assert_eq!(error("-- phpMyAdmin SQL Dump\nDO 1;".to_owned()), None);
+    for file in [
+        "-- MySQL dump 10.13\nDO '\n-- Dump completed\n';",
+        "-- MySQL dump 10.13\nDO 1;\n-- MySQL dump 10.13\n-- Dump completed",
+    ] {
+        assert_eq!(error(file.to_owned()), Some(DumpError::Cut), "{file}");
+    }
+}
+
+#[test]
+fn what_cannot_be_read_is_named_with_its_line() {
+    let error = |file: &str| {
+        let mut reader = DumpReader::of_text(file).with_max_statement(20);
+        reader.find_map(Result::err).unwrap().to_string()
+    };
+    assert!(error("DO 1;\nDO\n'a").ends_with("begins in line 3"));
+    assert!(error("\n\\! ls").starts_with("\\! in line 2 is a command"));
+    assert!(error("DELIMITER\n").starts_with("DELIMITER in line 1"));
+    assert!(error("\nDO 'more than twenty bytes';").contains("line 2 is larger than 1 GiB"));
+}
+
+#[test]
+fn statements_of_real_producers_are_understood() {
+    let describe = |text: &str| match read(&format!("DELIMITER //\n{text}//")).remove(0).meaning {
+        Meaning::Create(it) => {
+            let definer = it.definer.map(|(account, _)| account.to_string());
+            let table = it.table.map(|table| table.name);
+            format!("{:?} {} {definer:?} {table:?}", it.kind, it.name.name)
+        }
+        Meaning::Rows { table, change } => format!("{change:?} {}", table.name),
+        Meaning::Accounts { subjects, creates } => format!("{creates} {}", subjects[0]),
+        Meaning::CreateDatabase { name, .. } => format!("database {name}"),
+        Meaning::AlterTable(table) => format!("alter {}", table.name),
+        other => format!("{other:?}"),
+    };
+
+    for (text, expected) in [
+        (
+            "/*!50003 CREATE*/ /*!50017 DEFINER=`app`@`%`*/ /*!50003 TRIGGER r BEFORE INSERT ON o FOR EACH ROW DO 1 */",
+            r#"Trigger r Some("app@%") Some("o")"#,
+        ),
+        (
+            "/*!50001 CREATE ALGORITHM=UNDEFINED */\n/*!50013 DEFINER=`a`@`h` SQL SECURITY DEFINER */\n/*!50001 VIEW `v` AS select 1 */",
+            r#"View v Some("a@h") None"#,
+        ),
+        (
+            "CREATE DATABASE /*!32312 IF NOT EXISTS*/ `é` /*!80016 DEFAULT ENCRYPTION='N' */",
+            "database é",
+        ),
+        (
+            "/*!40000 DROP DATABASE IF EXISTS `shop`*/",
+            r#"DropDatabase("shop")"#,
+        ),
+        ("/*!50717 PREPARE s FROM @x */", "Nothing"),
+        (
+            "insert ignore into s.t (a, `values`) values (1,2)",
+            "Insert t",
+        ),
+        (
+            "INSERT t VALUES (1) ON DUPLICATE KEY UPDATE a=1",
+            "Overwrite t",
+        ),
+        ("INSERT INTO t (SELECT 1)", "Computed t"),
+        ("DO SETVAL(`ticket`, 1100, 0)", "Overwrite ticket"),
+        ("/*!40000 ALTER TABLE `t` DISABLE KEYS */", "SwitchKeys t"),
+        ("CREATE UNIQUE INDEX i ON t (a)", "alter t"),
+        ("ALTER TABLE t RENAME COLUMN a TO b", "alter t"),
+        ("ALTER TABLE t RENAME TO u", "Other"),
+        ("UPDATE a JOIN b SET b.x = 1", "Other"),
+        ("CREATE TEMPORARY TABLE t (a INT)", "Other"),
+        (
+            "GRANT SELECT (`to`) ON s.t TO 'app'@'%' IDENTIFIED BY 'a,b'",
+            "false app@%",
+        ),
+        ("CHANGE MASTER TO MASTER_LOG_POS=4", "Administration"),
+    ] {
+        assert_eq!(describe(text), expected, "{text}");
+    }
+
+    let dropped = read("DROP TABLE IF EXISTS a, s.b;").remove(0).meaning;
+    assert!(
+        matches!(dropped, Meaning::Drop { kind: ObjectKind::Table, names } if names.len() == 2)
+    );
+}
+
+#[test]
+fn the_scope_of_each_assignment_is_known() {
+    let text = "SET @a=f(1,2), @@SESSION.SQL_LOG_BIN=0, GLOBAL x=1, y=2, @@z=3;";
+    let Meaning::Set(assignments) = read(text).remove(0).meaning else {
+        panic!("a SET");
+    };
+    let variables: Vec<_> = assignments.into_iter().map(|it| it.variable).collect();
+    assert_eq!(
+        variables,
+        [
+            Variable::User("a".into()),
+            Variable::Session("sql_log_bin".into()),
+            Variable::Global("x".into()),
+            Variable::Global("y".into()),
+            Variable::Session("z".into()),
+        ]
+    );
+}
+
+/// A string literal with any bytes.
+fn literal() -> impl Strategy<Value = Vec<u8>> {
+    let byte = prop_oneof![
+        any::<u8>(),
+        prop::sample::select(b"';\\\r\n-#/*,)".to_vec())
+    ];
+    prop::collection::vec(byte, 0..12).prop_map(|value| {
+        let escaped = value.into_iter().flat_map(|byte| match byte {
+            b'\'' | b'\\' => vec![b'\\', byte],
+            _ => vec![byte],
+        });
+        [b'\''].into_iter().chain(escaped).chain([b'\'']).collect()
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn every_value_arrives_unchanged(
+        inserts in prop::collection::vec(prop::collection::vec(literal(), 1..4), 1..5),
+        between in prop::sample::select(vec!["\n", "\n-- it's;\n", "\n/* '; */", "\n\n# `\n"]),
+        chunk_size in 1_usize..40,
+    ) {
+        let mut file = Vec::new();
+        for values in &inserts {
+            file.extend([b"INSERT INTO t VALUES (", &values.join(&b',')[..], b");", between.as_bytes()].concat());
+        }
+
+        let statements = read_in_chunks(&file, chunk_size).unwrap();
+
+        prop_assert_eq!(statements.len(), inserts.len());
+        for (statement, values) in statements.iter().zip(&inserts) {
+            let Meaning::Rows { table, change: RowChange::Insert } = &statement.meaning else {
+                panic!("{statement:?}");
+            };
+            let row = InsertedRows::new(statement, table).next().unwrap();
+            let read: Vec<_> = row.into_iter().map(|span| statement.text[span].to_vec()).collect();
+            prop_assert_eq!(&read, values);
+        }
+    }
+
+    #[test]
+    fn the_size_of_the_chunks_changes_nothing(
+        words in prop::collection::vec(prop::sample::select(vec![
+            "'", "\"", "`", "\\", ";", "\n", "\r\n", " ", "--", "#", "/*", "/*!", "*/", "//", "DELIMITER ", "use ", "SET ",
+            "CREATE ", "VIEW ", "@", "=", "(", ")", ",", "é",
+        ]), 0..30),
+        chunk_size in 1_usize..8,
+    ) {
+        let file = words.concat();
+        prop_assert_eq!(read_in_chunks(file.as_bytes(), chunk_size), read_in_chunks(file.as_bytes(), 4096));
+    }
+}
