@@ -58,6 +58,10 @@ impl Log {
         }
     }
 
+    pub(super) fn notify(&self, line: &str) {
+        self.say(0, || line.to_owned());
+    }
+
     fn say(&self, level: u8, line: impl FnOnce() -> String) {
         if let Some(say) = self.say.as_ref().filter(|_| self.level >= level) {
             say(&line());

@@ -200,6 +200,11 @@ impl Api {
         &self.server
     }
 
+    /// Tells the user, at every level of the log, how requests are about to be used.
+    pub fn notify(&self, line: &str) {
+        self.log.notify(line);
+    }
+
     /// The same connection, which shows every request that changes something.
     #[must_use]
     pub fn showing_changes(self, changes: bool) -> Self {

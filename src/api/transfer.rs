@@ -17,6 +17,8 @@ use super::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
 use super::script::LOADER;
 use super::{Api, PodRef};
 
+pub mod chunks;
+
 /// The beginning of every line that a script prints for this program.
 const SAYS: &str = "kubectl-mariadb: ";
 /// The scripts print a dot every 15 s.
@@ -24,7 +26,7 @@ const SILENCE: Duration = Duration::from_secs(60);
 /// The size of one read.
 const PIECE: usize = 256 << 10;
 /// The rest of stderr is discarded.
-const MAX_SAID: usize = 64 << 10;
+const MAX_SAID: usize = 1 << 20;
 /// How many of the last lines of stderr an error message contains.
 const LINES: usize = 3;
 

@@ -32,10 +32,23 @@ find_tool() {
   done
   fail "the container has no $1"
 }
-# Copies between two pods require socat, which the image of Bitnami's chart without Galera lacks.
-require_socat() {
-  command -v socat >/dev/null 2>&1 ||
-    fail "the image has no socat, which copies between pods require; backups in a local file or a bucket work, restored without --to-time and --method physical"
+# Ends this script and its descendants. Not by process group: runc makes the command of an exec the leader of one, but crun does not.
+end_all() {
+  trap '' TERM
+  family=" $$ " grew=yes
+  while [ -n "$grew" ]; do
+    grew=''
+    for process in /proc/[0-9]*; do
+      read -r stat <"$process/stat" || continue
+      # After the name, which may contain blanks: the state, and the parent.
+      set -- ${stat##*) }
+      case $family in
+        *" ${process#/proc/} "*) ;;
+        *" $2 "*) family="$family${process#/proc/} " grew=yes ;;
+      esac
+    done
+  done
+  kill -TERM $family
 }
 # Prints the first errors in the log $1 of a program, or else its last lines, as one line. Later errors are consequences.
 print_cause() {

@@ -9,16 +9,16 @@ is_in_one_place() {
   [ -z "$other" ] || fail "it keeps files outside of its data directory ($other): copying such a server is not supported"
 }
 
-# Sends a physical copy to $to, while the server keeps running.
+# Sends a physical copy to the other pod of a relay, while the server keeps running.
 give() {
   find_tool mbstream
   packer=$tool
   begin_copy
-  command -v socat >/dev/null 2>&1 || fail "the container has no socat"
   beat
-  copied=$({ { print_copy; echo $? >&3; print_healthcheck; } | socat -u STDIN "$to,retry=20,interval=1,connect-timeout=5" >&2; } 3>&1)
+  ended=$({ { print_copy; echo "copied:$?" >&3; print_healthcheck; } | send_to_peer; echo "sent:$?"; } 3>&1)
   rest
-  [ "$copied" = 0 ] || fail "$(print_cause "$work/log")"
+  case $ended in *copied:0*) ;; *) fail "$(print_cause "$work/log")" ;; esac
+  case $ended in *sent:0*) ;; *) fail "the connection to the receiver failed" ;; esac
   echo "$done"
 }
 

@@ -14,6 +14,7 @@ pub mod operation;
 mod outside;
 mod pods;
 pub mod prepare;
+mod relay;
 mod relay_log;
 mod routing;
 mod seed;

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::api::writes::{Denied, Resource, create, read};
 use crate::api::{Api, PodRef};
-use crate::decide::helper::{CONTAINER, Helper, HelperKind, Renewal, finished, way_to};
+use crate::decide::helper::{CONTAINER, Helper, Renewal, finished};
 use crate::decide::operation::scale::{MADE_BY, claim};
+use crate::decide::route::MemberTraffic;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{Pod, StatefulSet};
 use crate::model::names::Ordinal;
@@ -13,9 +14,11 @@ use crate::model::snapshot::Snapshot;
 
 use super::act::{Hands, placed};
 use super::follow::{FOLLOW, FOLLOWS, Follows, follows, source_file};
-use super::in_pod::{self, Broken, run};
+use super::in_pod::{self, run};
+use super::relay::{RelayError, Side, relay};
 
 const DONOR: &str = include_str!("donor.sh");
+const RECEIVE_SEED: &str = include_str!("receive_seed.sh");
 /// A physical copy of a running server.
 pub(super) const COPY: &str = concat!(
     include_str!("../decide/helper/folders.sh"),
@@ -86,11 +89,13 @@ impl Hands<'_> {
         let set = &seen.objects.stateful_set;
         let helper = self
             .template(set)
-            .seeder(ordinal, datadir, address(seen, donor)?)
+            .seeder(ordinal, datadir)
             .map_err(Denied::Refused)?;
         let seed_donor = SeedDonor {
             api: self.api,
             pod: PodRef::of(set, donor),
+            ip: address(seen, donor)?,
+            member_traffic: MemberTraffic::of(seen),
             datadir,
             replicates: true,
             source_file: source_file(seen, donor),
@@ -117,7 +122,6 @@ impl Hands<'_> {
             Denied::Lost(format!("{} does not respond now", donor.pod(&set.name)))
         })?;
         let task = Renewal::Copy {
-            from: address(seen, donor)?,
             mark,
             is_primary: !replicates,
         };
@@ -128,6 +132,8 @@ impl Hands<'_> {
         let seed_donor = SeedDonor {
             api: self.api,
             pod: PodRef::of(set, donor),
+            ip: address(seen, donor)?,
+            member_traffic: MemberTraffic::of(seen),
             datadir,
             replicates,
             source_file: source_file(seen, donor),
@@ -213,6 +219,8 @@ fn done(log: Result<String, Why>, pod: &str) -> Result<(), Denied> {
 struct SeedDonor<'a> {
     api: &'a Api,
     pod: PodRef,
+    ip: &'a str,
+    member_traffic: MemberTraffic,
     datadir: &'a str,
     /// Whether it has a replication source, which the copy gets as well.
     replicates: bool,
@@ -260,39 +268,39 @@ impl SeedDonor<'_> {
         if let Some(follows) = follows {
             write_source_file(self.api, &to, self.datadir, follows).await?;
         }
-        let script = self.script(&[("to", &way_to(&ip))], "give");
-        match run(
-            self.api,
-            &self.pod,
-            script.as_bytes(),
-            HelperKind::Seed.lifetime(),
-        )
-        .await
-        {
-            // If the connection of the exec broke, the copy may still continue.
-            Ok(_) | Err(Broken::Lost(_)) => Ok(()),
-            Err(broken) => Err(broken.why(&self.pod.name)),
+
+        let sender = Side {
+            pod: &self.pod,
+            ip: self.ip,
+            script: self.script(&[], "give"),
+        };
+        let receiver = Side {
+            pod: &to,
+            ip: &ip,
+            script: in_pod::plain_script(
+                &[("datadir", self.datadir)],
+                &[RECEIVE_SEED],
+                "unpack_copy",
+            ),
+        };
+        match relay(self.api, self.member_traffic, &sender, &receiver).await {
+            Ok(_) | Err(RelayError::Disconnected(_)) => Ok(()),
+            Err(RelayError::Failed(why)) => Err(why),
         }
     }
 }
 
-/// Writes the file to the directory of the copy, before the copy arrives. The size is sent first: older exec protocols cannot close stdin.
+/// Writes the file to the directory of the copy, before the copy arrives.
 async fn write_source_file(
     api: &Api,
     to: &PodRef,
     datadir: &str,
     follows: &Follows,
 ) -> Result<(), Why> {
-    let seed = format!("{datadir}/.kubectl-mariadb-seed");
+    let size = follows.file().len().to_string();
+    let settings = [("datadir", datadir), ("size", &size)];
     let mut script =
-        in_pod::settings(&[("seed", &seed), ("size", &follows.file().len().to_string())])
-            .into_bytes();
-    script.extend_from_slice(
-        b"umask 077\n\
-          while [ ! -d \"$seed\" ]; do sleep 0.2; done\n\
-          head -c \"$size\" >\"$seed/master.info\" && echo \"$done\"\n\
-          --go\n",
-    );
+        in_pod::plain_script(&settings, &[RECEIVE_SEED], "write_source_file").into_bytes();
     script.extend_from_slice(follows.file());
     run(api, to, &script, FOLLOWS)
         .await

@@ -39,6 +39,9 @@ pub struct Channel {
     pub relay_log_applied: bool,
     /// Intended delay in seconds (`SQL_Delay`).
     pub delay_seconds: u64,
+    /// `Master_SSL_Allowed` is not `No`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uses_tls: bool,
     /// Filters and renames, as the server shows them: `Replicate_Do_DB: shop`. Its position also advances over filtered transactions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub filters: Vec<String>,
@@ -144,6 +147,9 @@ impl Channel {
                 row.contains_key(*received) && row.get(*received) == row.get(*applied)
             }),
             delay_seconds: read.number("SQL_Delay")?,
+            uses_tls: row
+                .get("Master_SSL_Allowed")
+                .is_some_and(|value| value.as_deref() != Some("No")),
             filters: FILTERS
                 .iter()
                 .filter_map(|name| {
@@ -230,6 +236,7 @@ mod tests {
             gtid_io_pos: position.parse().unwrap(),
             relay_log_applied: true,
             delay_seconds: 0,
+            uses_tls: false,
             filters: Vec::new(),
         }
     }

@@ -261,6 +261,9 @@ pub struct Access {
     pub innodb_read_only: bool,
     /// `@@tx_read_only`: transactions are read-only by default.
     pub tx_read_only: bool,
+    /// `@@require_secure_transport`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub require_secure_transport: bool,
 }
 
 impl Access {

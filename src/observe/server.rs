@@ -39,6 +39,7 @@ const VARIABLES: &[&str] = &[
     "lower_case_table_names",
     "max_connections",
     "read_only",
+    "require_secure_transport",
     "rpl_semi_sync_master_enabled",
     "rpl_semi_sync_master_timeout",
     "rpl_semi_sync_master_wait_point",
@@ -184,6 +185,7 @@ fn access(variables: &Answers) -> Result<Access, String> {
     let is_on = |name: &str| variables.optional(name).is_some_and(is_on);
     Ok(Access {
         skip_networking: is_on("skip_networking"),
+        require_secure_transport: is_on("require_secure_transport"),
         bind_address: variables
             .optional("bind_address")
             .filter(|address| *address != "null")

@@ -4,9 +4,11 @@
 use crate::api::transfer::value;
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
+use crate::carry_out::relay::{Side, relay};
 use crate::carry_out::seed::COPY;
 use crate::decide::backup::source::Awaited;
-use crate::decide::helper::{BACKUPS, CONTAINER, DRILL, HelperKind, listens_to, way_to};
+use crate::decide::helper::{BACKUPS, CONTAINER, DRILL, HelperKind};
+use crate::decide::route::MemberTraffic;
 use crate::model::backup::place::{OnClaim, Place};
 use crate::model::backup::{Backup, Contents, Method};
 use crate::model::fact::Why;
@@ -14,7 +16,6 @@ use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::relay::{Side, relay};
 use super::schemas::foreign_folder_filter;
 use super::{FILES, LOAD, SEND, contents, send_file};
 
@@ -171,19 +172,22 @@ impl Drill {
             .members
             .get(&ordinal)
             .and_then(|member| member.pod.as_ref()?.ip.as_deref());
-        let listen =
-            listens_to(ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?);
-        let to = way_to(&self.ip);
-        let own = [own, &[("to", &to), ("packer", PACKER)]].concat();
-        let gives = Side {
+        let own = [own, &[("packer", PACKER)]].concat();
+        let sender = Side {
             pod: &pod,
+            ip: ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?,
             script: in_pod::script(api, &own, &[COPY, SEND, super::replay::BINLOG], call),
         };
-        let takes = Side {
+        let receiver = Side {
             pod: &self.pod,
-            script: self.script(&[("listen", &listen), ("packer", PACKER)], "load"),
+            ip: &self.ip,
+            script: self.script(&[("packer", PACKER)], "load"),
         };
-        Ok(relay(&self.api, &gives, &takes).await?.0)
+        Ok(
+            relay(&self.api, MemberTraffic::of(seen), &sender, &receiver)
+                .await?
+                .0,
+        )
     }
 
     pub(super) fn script(&self, own: &[(&str, &str)], call: &str) -> String {

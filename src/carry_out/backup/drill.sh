@@ -5,7 +5,6 @@
 home=$volume/.kubectl-mariadb
 
 begin() {
-  [ -z "$datadir_of_cluster" ] || require_socat
   umask 077
   mkdir -p "$home/data" "$home/tmp" || fail "the volume of the temporary server cannot be written"
   as_owner=''
@@ -183,12 +182,11 @@ SQL
   echo "$done"
 }
 
-# Sends that password and the files to the address $to.
+# Sends that password and the files to the other pod of a relay.
 give_files() {
   [ -s "$home/finished" ] && cd "$home/data" || fail "the volume does not contain the restored backup"
   beat
-  ended=$({ { cat "$home/finished" && engine_files | tar -c -f - -T -; echo "read:$?" >&3; } |
-    socat -u -b 262144 STDIN "$to,retry=20,interval=1,connect-timeout=5" >&2; echo "sent:$?"; } 3>&1)
+  ended=$({ { cat "$home/finished" && engine_files | tar -c -f - -T -; echo "read:$?" >&3; } | send_to_peer; echo "sent:$?"; } 3>&1)
   rest
   case $ended in *read:0*sent:0*) echo "$done" ;; *) fail "the files were not sent" ;; esac
 }

@@ -1,9 +1,9 @@
-# Runs compressed SQL. POSIX sh, after client.sh and common.sh. Set by the caller: packer (the program that decompresses it, if known), and listen (an
-# address for socat) or from (a path). If both are empty, the SQL comes from stdin and has $size bytes. filter: a program for
+# Runs compressed SQL. POSIX sh, after client.sh and common.sh. Set by the caller: packer (the program that decompresses it, if known), and from
+# (a path). Without that and outside of a relay, the SQL comes from stdin and has $size bytes. filter: a program for
 # sed -E through which the SQL passes, or empty.
 
 print_file() {
-  if [ -n "$listen" ]; then socat -u "$listen" STDOUT
+  if [ -n "$relay_route" ]; then receive_from_peer
   elif [ -n "$from" ]; then cat "$from"
   else head -c "$size"
   fi

@@ -50,7 +50,7 @@ impl Order<'_> {
         let local =
             |problem| Why::Failed(format!("{} cannot be written: {problem}", file.display()));
         let mut part = Part::create(file).map_err(local)?;
-        let (script, mut size) = (self.script(""), 0);
+        let (script, mut size) = (self.script(), 0);
         let taken = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
             size += bytes.len() as u64;
             told(size);
@@ -72,7 +72,7 @@ impl Order<'_> {
         mut told: impl FnMut(u64),
     ) -> Result<Sent, Why> {
         let mut upload = objects.upload(key).await?;
-        let (script, mut size) = (self.script(""), 0);
+        let (script, mut size) = (self.script(), 0);
         let taken = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
             size += bytes.len() as u64;
             told(size);

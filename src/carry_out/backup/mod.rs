@@ -9,7 +9,6 @@ mod make;
 pub mod operated;
 mod order;
 pub mod reader;
-mod relay;
 mod replace;
 mod replay;
 mod restore;

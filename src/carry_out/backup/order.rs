@@ -11,6 +11,7 @@ use crate::carry_out::in_pod;
 use crate::carry_out::seed::COPY;
 use crate::carry_out::server::Connection;
 use crate::decide::backup::source::Awaited;
+use crate::decide::route::MemberTraffic;
 use crate::model::backup::{Backup, Compression, Contents, Dump, Method, Origin};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -127,6 +128,7 @@ pub struct Order<'a> {
     pub pod: PodRef,
     /// Its address, for a backup to a PVC.
     pub ip: Option<String>,
+    pub member_traffic: MemberTraffic,
     pub method: Method,
     /// Whether a dump can contain a GTID position: that of the server's binary log.
     pub has_binlog: bool,
@@ -177,6 +179,7 @@ impl<'a> Order<'a> {
             api,
             pod,
             ip,
+            member_traffic: MemberTraffic::of(seen),
             method,
             has_binlog,
             contents: Contents::default(),
@@ -203,8 +206,8 @@ impl<'a> Order<'a> {
         }
     }
 
-    /// The script that sends the backup. `to`: the address for `socat`; empty: it is printed.
-    pub(super) fn script(&self, to: &str) -> String {
+    /// The script that sends the backup: to the other pod of a relay, or else to stdout.
+    pub(super) fn script(&self) -> String {
         let position = if self.has_binlog {
             "--master-data=2 --gtid"
         } else {
@@ -227,7 +230,6 @@ impl<'a> Order<'a> {
             self.api,
             &[
                 ("position", position),
-                ("to", to),
                 ("packer", ""),
                 ("enabling", &enabling),
             ],

@@ -15,9 +15,9 @@ use crate::api::writes::{Denied, Resource, create, delete, read, read_all};
 use crate::carry_out::act::{Hands, placed};
 use crate::carry_out::events::enable_restored;
 use crate::carry_out::in_pod;
+use crate::carry_out::relay::{Side, relay};
 use crate::decide::helper::{
-    BACKUPS, DrillVolume, HELPER_LABEL, Helper, HelperKind, claim_like, claim_size, listens_to,
-    taken, version, way_to,
+    BACKUPS, DrillVolume, HELPER_LABEL, Helper, HelperKind, claim_like, claim_size, taken, version,
 };
 use crate::decide::operation::replace::files::{
     FileAction, RESTORE_LABEL, RestorePoint, RestoreVolumes,
@@ -32,7 +32,6 @@ use crate::model::snapshot::Snapshot;
 use crate::model::undertaking::JOURNAL_LABEL;
 
 use super::drill::Drill;
-use super::relay::{Side, relay};
 use super::store::{Store, measured};
 use super::{FILES, events, second};
 
@@ -287,28 +286,21 @@ impl FileStep<'_> {
         };
         let send = async |drill: &Drill, ordinal, store: &Store<'_>| {
             self.is_still_stopped().await?;
-            let gives = Side {
+            let sender = Side {
                 pod: &drill.pod,
-                script: drill.script(&[("to", &way_to(&store.ip))], "give_files"),
+                ip: &drill.ip,
+                script: drill.script(&[], "give_files"),
             };
-            let script = self.script(
-                &[
-                    ("file", file),
-                    ("listen", &listens_to(&drill.ip)),
-                    ("grastate", &grastate(ordinal)),
-                ],
-                "replace",
-            );
-            relay(
-                api,
-                &gives,
-                &Side {
-                    pod: &store.pod,
-                    script,
-                },
-            )
-            .await
-            .map(drop)
+            let receiver = Side {
+                pod: &store.pod,
+                ip: &store.ip,
+                script: self.script(
+                    &[("file", file), ("grastate", &grastate(ordinal))],
+                    "replace",
+                ),
+            };
+            relay(api, self.volumes.member_traffic, &sender, &receiver).await?;
+            Ok(())
         };
         self.with_pod(&self.staging_helper(None)?, async |pod| {
             let drill = Drill::new(api, pod)?;

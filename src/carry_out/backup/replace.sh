@@ -3,7 +3,6 @@
 
 # Tests what the other functions require. The server may still run.
 try_volumes() {
-  require_socat
   for name in tar sha256sum find; do find_tool "$name"; done
   [ -w "$folder" ] || fail "the PVC for the archive cannot be written"
   [ ! -d "$datadir" ] || try_files
@@ -56,12 +55,12 @@ archive() {
   echo "$done"
 }
 
-# Replaces the data by what arrives at the address $listen. $grastate: the new grastate.dat, or empty.
+# Replaces the data by what the other pod of a relay sends. $grastate: the new grastate.dat, or empty.
 replace() {
   [ -s "$folder/$file" ] && [ -s "$folder/$file.json" ] || fail "the archive of the old data is missing"
   cd "$datadir" || fail "$datadir cannot be read"
   beat
-  ended=$({ { socat -u -b 262144 "$listen" STDOUT; echo "received:$?" >&3; } | { receive >&2; echo "stored:$?" >&3; }; } 3>&1)
+  ended=$({ { receive_from_peer; echo "received:$?" >&3; } | { receive >&2; echo "stored:$?" >&3; }; } 3>&1)
   case $ended in *stored:0*) ;; *) fail "the files of the backup were not stored" ;; esac
   case $ended in *received:0*) ;; *) fail "the files of the backup did not arrive" ;; esac
   # A replica keeps its source and its account, and begins with the first binary log.

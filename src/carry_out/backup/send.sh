@@ -1,6 +1,6 @@
-# Sends a compressed backup of the server in this container. POSIX sh, after client.sh, common.sh and copy.sh. Set by the caller: to (the
-# address for socat; if empty, the backup is printed), position (the options that add the GTID position to a dump, or empty), packer (the
-# program that compresses; if empty, zstd or else gzip).
+# Sends a compressed backup of the server in this container: to the other pod of a relay, or else to stdout. POSIX sh, after client.sh,
+# common.sh and copy.sh. Set by the caller: position (the options that add the GTID position to a dump, or empty), packer (the program that
+# compresses; if empty, zstd or else gzip).
 
 # Waits for the line by which the client confirms that everything has arrived. If the client dies, stdin is closed, and this ends the
 # script: a backup that no client receives would keep its locks. It has no output open, so that the exec can end before it.
@@ -11,33 +11,13 @@ await_client() {
   awaits=$!
 }
 
-# Ends this script and its descendants. Not by process group: runc makes the command of an exec the leader of one, but crun does not.
-end_all() {
-  trap '' TERM
-  family=" $$ " grew=yes
-  while [ -n "$grew" ]; do
-    grew=''
-    for process in /proc/[0-9]*; do
-      read -r stat <"$process/stat" || continue
-      # After the name, which may contain blanks: the state, and the parent.
-      set -- ${stat##*) }
-      case $family in
-        *" ${process#/proc/} "*) ;;
-        *" $2 "*) family="$family${process#/proc/} " grew=yes ;;
-      esac
-    done
-  done
-  kill -TERM $family
-}
-
 # Sends the output of the command "$@". The command writes `made:` and its exit code to descriptor 3, and details of the backup to 5.
 send() {
   [ -n "$packer" ] || { packer=gzip; command -v zstd >/dev/null 2>&1 && packer=zstd; }
-  [ -z "$to" ] || require_socat
   beat
   # 4: the original stdout. 6: the report of dd, which counts the bytes.
   exec 4>&1 5>&2
-  if [ -n "$to" ]; then exec 5>&1; else await_client; fi
+  if [ -n "$relay_route" ]; then exec 5>&1; else await_client; fi
   ended=$({ { "$@" | { "$packer" -q -c -1; echo "packed:$?" >&3; } | deliver; } 6>&1 | sed -n 's/^\([0-9]*\) byte.*/sent:\1/p' >&3; } 3>&1)
   rest
   case $ended in *made:0*) ;; *) fail "${tool##*/} did not finish" ;; esac
@@ -47,7 +27,7 @@ send() {
   for sent in $ended; do case $sent in sent:*) break ;; esac; done
   echo "kubectl-mariadb: compression $packer" >&5
   echo "kubectl-mariadb: sent ${sent#sent:}" >&5
-  [ -z "$to" ] || { echo "$done"; exit; }
+  [ -z "$relay_route" ] || { echo "$done"; exit; }
   # If this exits before everything has arrived, the exec may lose the rest of the output.
   wait "$awaits"
 }
@@ -55,8 +35,8 @@ send() {
 count() { LC_ALL=C dd bs=262144 2>&6 || echo lost >&3; }
 
 deliver() {
-  [ -n "$to" ] || { count >&4; return; }
-  count | socat -u -b 262144 STDIN "$to,retry=20,interval=1,connect-timeout=5" >&2 || echo lost >&3
+  [ -n "$relay_route" ] || { count >&4; return; }
+  count | send_to_peer || echo lost >&3
 }
 
 # Dumps the databases "$@". The GTID position is at the beginning of a dump or, with newer versions, at its end.

@@ -9,12 +9,12 @@ use tokio::time::sleep;
 use crate::api::transfer::{receive, value};
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
-use crate::decide::helper::{BACKUPS, CONTAINER, HelperKind, listens_to, way_to};
+use crate::carry_out::relay::{Side, relay};
+use crate::decide::helper::{BACKUPS, CONTAINER, HelperKind};
 use crate::model::backup::{Backup, Stored, readable};
 use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 
-use super::relay::{Side, relay};
 use super::{Order, Part, Sent, describe};
 
 const STORE: &str = include_str!("store.sh");
@@ -141,17 +141,18 @@ impl<'a> Store<'a> {
         file: &str,
         mut told: impl FnMut(u64),
     ) -> Result<Sent, Why> {
-        let gives = Side {
+        let sender = Side {
             pod: &order.pod,
-            script: order.script(&way_to(&self.ip)),
+            ip: order
+                .ip
+                .as_deref()
+                .ok_or_else(|| Why::Failed(format!("{} has no IP address", order.pod.name)))?,
+            script: order.script(),
         };
-        let from = order
-            .ip
-            .as_deref()
-            .ok_or_else(|| Why::Failed(format!("{} has no IP address", order.pod.name)))?;
-        let takes = Side {
+        let receiver = Side {
             pod: &self.pod,
-            script: self.script(&[("file", file), ("listen", &listens_to(from))], "take"),
+            ip: &self.ip,
+            script: self.script(&[("file", file)], "take"),
         };
         let watch = async {
             loop {
@@ -166,7 +167,7 @@ impl<'a> Store<'a> {
             }
         };
         let relayed = tokio::select! {
-            relayed = relay(order.api, &gives, &takes) => relayed,
+            relayed = relay(order.api, order.member_traffic, &sender, &receiver) => relayed.map_err(Why::from),
             never = watch => never,
         };
         let sent = relayed.and_then(|(given, taken)| {

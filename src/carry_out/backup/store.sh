@@ -6,11 +6,10 @@ mark() {
   mark=$folder/.kubectl-mariadb-$host
 }
 
-# Receives a backup at the address $listen.
+# Receives a backup from the other pod of a relay.
 take() {
   cd "$folder" || fail "the volume cannot be read"
   [ ! -e "$file" ] || fail "the volume has a file $file already"
-  require_socat
   # GNU tee exits on a full volume only with this option; others do not have it.
   exits=''
   tee --output-error=exit /dev/null </dev/null 2>/dev/null && exits=--output-error=exit
@@ -18,7 +17,7 @@ take() {
   mark
   printf '%s\n' "$file.part" >"$mark" || fail "the volume cannot be written"
   beat
-  ended=$({ { socat -u "$listen" STDOUT; echo "received:$?" >&3; } | { tee $exits "$file.part"; echo "stored:$?" >&3; } | sha256sum >&3; } 3>&1)
+  ended=$({ { receive_from_peer; echo "received:$?" >&3; } | { tee $exits "$file.part"; echo "stored:$?" >&3; } | sha256sum >&3; } 3>&1)
   rest
   case $ended in *stored:0*) ;; *) fail "the volume cannot store the backup" ;; esac
   case $ended in *received:0*) ;; *) fail "the backup did not arrive" ;; esac

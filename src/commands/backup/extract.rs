@@ -10,6 +10,7 @@ use crate::carry_out::backup::{Order, To};
 use crate::cli::Request;
 use crate::cli::backup::{Beside, Extract};
 use crate::decide::backup::logs::{Window, window};
+use crate::decide::route::MemberTraffic;
 use crate::failure::{Exit, Failure};
 use crate::model::backup::place::Place;
 use crate::model::backup::{Backup, Method, listed};
@@ -104,6 +105,7 @@ impl Extraction<'_> {
                 api: drill.api(),
                 pod: drill.pod.clone(),
                 ip: None,
+                member_traffic: MemberTraffic::Unknown,
                 method: Method::Logical,
                 has_binlog: false,
                 contents,

@@ -26,7 +26,7 @@ use crate::model::version::Version;
 pub use backups::{BACKUPS, DRILL, DrillVolume, claim_like, claim_size};
 pub use manifest::{CONTAINER, HELPER_LABEL, SET_LABEL, Template, selector};
 pub use plan::{HelperPlan, inspections, inspections_of, recoveries, taken, unread};
-pub use seeder::{Renewal, finished, listens_to, way_to};
+pub use seeder::{Renewal, finished};
 pub use trial::TrialResult;
 
 use refusal::refusal_in;

@@ -1,6 +1,6 @@
 # Receives a copy of another server's data. `new`: to an empty volume. `copy`: beside the old data, on which a server may still run.
 # `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy. After folders.sh.
-datadir=$1 task=$2 listen=$3 mark=$4 donor=$5
+datadir=$1 task=$2 mark=$3 donor=$4
 seed=$datadir/.kubectl-mariadb-seed moving=$datadir/.kubectl-mariadb-moving seeded=$datadir/.kubectl-mariadb-seeded
 # This file names the operation whose copy is complete.
 copied=$datadir/.kubectl-mariadb-copied
@@ -28,15 +28,26 @@ begin_at_end() {
     done
   } | "$tool" --defaults-file="$seed/backup-my.cnf" --datadir="$seed" --bootstrap $as || refuse "no server starts on the copy"
 }
+# receive_seed.sh runs by exec, unpacks the copy, and reports by files in the folder $signals.
+await_copy() {
+  read -r host </proc/sys/kernel/hostname
+  signals=$seed/.kubectl-mariadb-$host waited=0
+  mkdir "$signals" || refuse "$seed cannot be written"
+  until [ -s "$signals/receiver" ]; do
+    [ $((waited += 1)) -le 900 ] || refuse "no copy was sent within 3 minutes"
+    sleep 0.2
+  done
+  read -r receiver <"$signals/receiver"
+  while [ -d "/proc/$receiver" ] && [ ! -e "$signals/complete" ]; do sleep 0.2; done
+  [ -e "$signals/complete" ] || refuse "the copy did not arrive, or could not be unpacked"
+  rm -rf "$signals"
+}
 take() {
   umask 077
   rm -rf "$seed" && mkdir "$seed" || refuse "$seed cannot be created"
-  find_tool socat
-  find_tool mbstream
-  stream=$tool
   find_tool mariadb-backup
   say listening
-  socat -u "$listen" STDOUT | "$stream" -x -C "$seed" || refuse "the copy could not be unpacked"
+  await_copy
   # mariadb-backup writes this file last: without it, the copy is incomplete.
   [ -e "$seed/mariadb_backup_info" ] || [ -e "$seed/xtrabackup_info" ] || refuse "the copy ended before it was complete"
   [ ! -f "$seed/my-healthcheck.cnf" ] || mv "$seed/my-healthcheck.cnf" "$seed/.my-healthcheck.cnf" || refuse "$seed cannot be written"

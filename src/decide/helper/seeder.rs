@@ -11,21 +11,11 @@ use super::{Helper, HelperKind, Template};
 /// Takes the copy, prepares it, and moves it into place when it is complete.
 const SEED: &str = concat!(include_str!("folders.sh"), include_str!("seed.sh"));
 
-/// The port of state transfers of Galera: network policies for such transfers allow it already.
-const PORT: u16 = 4444;
-
-/// How long it waits for the donor to connect.
-const LISTENS: u32 = 120;
-
 /// The tasks of a helper when a replica gets a new copy. `mark`: identifies the operation.
 #[derive(Clone, Copy, Debug)]
 pub enum Renewal<'a> {
-    /// Takes a copy from the pod at the address `from`, and stores it beside the old data.
-    Copy {
-        from: &'a str,
-        mark: &'a str,
-        is_primary: bool,
-    },
+    /// Takes a copy from another pod, and stores it beside the old data.
+    Copy { mark: &'a str, is_primary: bool },
     /// Replaces the old data by the copy.
     Place { mark: &'a str },
     /// Deletes the copy.
@@ -33,12 +23,12 @@ pub enum Renewal<'a> {
 }
 
 impl Template<'_> {
-    /// A helper that copies data from the pod at the address `from` to the data directory of a new ordinal. It accepts no other address.
+    /// A helper that takes a copy to the data directory of a new ordinal.
     ///
     /// # Errors
     /// Why it cannot be made, as one sentence.
-    pub fn seeder(&self, ordinal: Ordinal, datadir: &str, from: &str) -> Result<Helper, String> {
-        let mut helper = self.taker(ordinal, None, datadir, &["new", &listens_to(from)])?;
+    pub fn seeder(&self, ordinal: Ordinal, datadir: &str) -> Result<Helper, String> {
+        let mut helper = self.taker(ordinal, None, datadir, &["new"])?;
         // The new volume is created where this pod runs, and the member must be able to run there, too: usually on another node than the
         // others.
         let members = json!({"matchLabels": self.template["metadata"]["labels"]});
@@ -59,25 +49,16 @@ impl Template<'_> {
         task: Renewal<'_>,
     ) -> Result<Helper, String> {
         match task {
-            Renewal::Copy {
-                from,
-                mark,
-                is_primary,
-            } => {
+            Renewal::Copy { mark, is_primary } => {
                 let donor = if is_primary { "primary" } else { "replica" };
-                self.taker(
-                    ordinal,
-                    pod,
-                    datadir,
-                    &["copy", &listens_to(from), mark, donor],
-                )
+                self.taker(ordinal, pod, datadir, &["copy", mark, donor])
             }
             Renewal::Place { mark } => self.changer(
                 ordinal,
                 HelperKind::Place,
                 pod,
                 datadir,
-                &json!(["sh", "-c", SEED, "seed", datadir, "place", "", mark]),
+                &json!(["sh", "-c", SEED, "seed", datadir, "place", mark]),
             ),
             Renewal::Discard => self.changer(
                 ordinal,
@@ -107,27 +88,6 @@ impl Template<'_> {
                 database["resources"].clone()
             };
         Ok(helper)
-    }
-}
-
-/// The address for `socat`, which accepts connections from `from` only.
-#[must_use]
-pub fn listens_to(from: &str) -> String {
-    let (version, range) = if from.contains(':') {
-        (6, format!("[{from}]/128"))
-    } else {
-        (4, format!("{from}/32"))
-    };
-    format!("TCP{version}-LISTEN:{PORT},reuseaddr,range={range},accept-timeout={LISTENS}")
-}
-
-/// The address for `socat` to which the donor sends the copy. `ip`: of the helper pod.
-#[must_use]
-pub fn way_to(ip: &str) -> String {
-    if ip.contains(':') {
-        format!("TCP6:[{ip}]:{PORT}")
-    } else {
-        format!("TCP4:{ip}:{PORT}")
     }
 }
 

@@ -82,7 +82,7 @@ The reason is listed. Wait until the operator has finished, or run the command t
 
     REPLICA_STAYS = "MDB802", Error, "The replica cannot be rebuilt now",
     "`rebuild` gives a replica a new copy of the data. The copy comes from another replica, or from the primary if there is none, by \
-`mariadb-backup` from pod to pod (port 4444). Until the copy is complete, the old data stays on the volume as well, so the volume needs \
+`mariadb-backup` from pod to pod. Until the copy is complete, the old data stays on the volume as well, so the volume needs \
 free space for both. Then the server stops, the copy replaces the old data, and the server starts again.
 
 The reasons are listed, with what to do first. mariadb-operator must not work on the same replica at the same time: suspend it first if it \

@@ -424,6 +424,7 @@ pub(crate) fn channel(source: u32, position: &str) -> Channel {
         gtid_io_pos: position.parse().unwrap(),
         relay_log_applied: true,
         delay_seconds: 0,
+        uses_tls: false,
         filters: Vec::new(),
     }
 }

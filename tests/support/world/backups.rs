@@ -1,13 +1,12 @@
 //! A volume with backups, and temporary servers on them, in helper pods.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::super::streams::Exec;
-use super::{Shared, client};
+use super::{Shared, client, relay};
 
 /// The PVC `backups`, which exists in every namespace.
 #[derive(Default)]
@@ -17,7 +16,9 @@ pub struct Backups {
     /// Nothing more can be written.
     pub is_full: bool,
     /// What a server has sent, and no pod has taken yet.
-    pub sent: Option<String>,
+    pub sent: Vec<String>,
+    /// Pods cannot connect to helper pods.
+    pub is_port_blocked: bool,
     /// What the temporary server holds.
     pub drill: Option<String>,
     /// The binary logs that were applied to it: from where, and up to when.
@@ -61,9 +62,15 @@ impl Shared {
             }
             script.push(line);
         }
+        if relay::is_probe(&script) {
+            return self.answer_probe(exec).await;
+        }
         let file = setting(&script, "file");
         let said = match script.last().map(String::as_str).unwrap_or_default() {
-            "take" => self.take_backup(&file).await,
+            "take" => match self.receive_from_peer(&mut exec, &script).await {
+                Some(text) => self.take_backup(&file, text),
+                None => Err("the backup did not arrive"),
+            },
             "keep" if job.ends_with("-store") => Ok(String::new()),
             "keep" => {
                 let size: usize = setting(&script, "size").parse().unwrap();
@@ -77,9 +84,13 @@ impl Shared {
                 world.backups.files.insert(file, (part.0, Some(text)));
                 Ok(String::new())
             }
-            "try_volumes" | "finish" | "give_files" => Ok(String::new()),
+            "try_volumes" | "finish" => Ok(String::new()),
+            "give_files" => return self.send_to_peer(exec, &script, "files", "").await,
             "archive" => Ok(self.lock().archive(&set, &job, &file)),
             "replace" => {
+                if self.receive_from_peer(&mut exec, &script).await.is_none() {
+                    return;
+                }
                 self.lock().replace(&set, &job, &file, &script.join("\n"));
                 Ok(String::new())
             }
@@ -120,8 +131,7 @@ impl Shared {
                 Ok("kubectl-mariadb: tables 34\nkubectl-mariadb: rows 1200\nkubectl-mariadb: position 0-100-7\n".to_owned())
             }
             "load" => {
-                assert!(setting(&script, "listen").starts_with("TCP4-LISTEN:4444,reuseaddr,range="), "any client could connect");
-                let text = self.taken().await;
+                let Some(text) = self.receive_from_peer(&mut exec, &script).await else { return };
                 self.lock().backups.drill.as_mut().expect("a temporary server").push_str(&text);
                 Ok(String::new())
             }
@@ -161,17 +171,7 @@ impl Shared {
         String::from_utf8(text).unwrap()
     }
 
-    async fn taken(&self) -> String {
-        loop {
-            if let Some(text) = self.lock().backups.sent.take() {
-                return text;
-            }
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    }
-
-    async fn take_backup(&self, file: &str) -> Result<String, &'static str> {
-        let text = self.taken().await;
+    fn take_backup(&self, file: &str, text: String) -> Result<String, &'static str> {
         let mut world = self.lock();
         if world.backups.is_full {
             return Err(
@@ -191,21 +191,15 @@ impl Shared {
     }
 
     /// In the container of a server: the changes since a backup.
-    pub(super) async fn replay(self, mut exec: Exec, script: Vec<String>) {
+    pub(super) async fn replay(self, exec: Exec, script: Vec<String>) {
         let (since, until) = (setting(&script, "since"), setting(&script, "until"));
-        {
-            let mut world = self.lock();
-            world.backups.replayed = Some((since, until));
-            world.backups.sent = Some(", and later ones".to_owned());
-        }
-        exec.stdout(
-            "kubectl-mariadb: backup ends with #260102  3:00:00 server id 100  end_log_pos 9 \tGTID 0-100-7 trans\n\
+        self.lock().backups.replayed = Some((since, until));
+        let report = "kubectl-mariadb: backup ends with #260102  3:00:00 server id 100  end_log_pos 9 \tGTID 0-100-7 trans\n\
              kubectl-mariadb: stops at 0-100-9\n\
              #260102  3:59:01 server id 100  end_log_pos 99 \tGTID 0-100-9 trans\n\
-             kubectl-mariadb: compression gzip\nkubectl-mariadb: sent 9\nkubectl-mariadb: done\n",
-        )
-        .await;
-        exec.exit(0).await;
+             kubectl-mariadb: compression gzip\nkubectl-mariadb: sent 9\n";
+        self.send_to_peer(exec, &script, ", and later ones", report)
+            .await;
     }
 }
 

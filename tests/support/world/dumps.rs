@@ -41,14 +41,12 @@ impl Shared {
             let databases = &mut world.cluster(&cluster).databases;
             (databases.hold.clone(), std::mem::take(&mut databases.fate))
         };
-        if script.iter().any(|line| line.starts_with("to='TCP4:")) {
+        if super::relay::is_relayed(&script) {
             let size = hold.len();
-            self.lock().backups.sent = Some(hold);
             let said = format!(
                 "gtid_slave_pos='0-100-7'\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n"
             );
-            exec.stdout(said + "kubectl-mariadb: done\n").await;
-            return exec.exit(0).await;
+            return self.send_to_peer(exec, &script, &hold, &said).await;
         }
         let sent = if fate == Fate::Whole {
             &hold

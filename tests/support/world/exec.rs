@@ -83,11 +83,16 @@ impl Shared {
             exec.stdout(text).await;
             return exec.exit(0).await;
         }
-        if let Some(call) = script
+        if super::relay::is_probe(&script) {
+            return self.answer_probe(exec).await;
+        }
+        if script.last().is_some_and(|line| line == "accounts") {
+            return self.send_to_peer(exec, &script, "", "").await;
+        }
+        if script
             .last()
-            .filter(|line| *line == "accounts" || line.starts_with("sync -f"))
+            .is_some_and(|line| line.starts_with("sync -f"))
         {
-            self.lock().backups.sent = (call == "accounts").then(String::new);
             exec.stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }

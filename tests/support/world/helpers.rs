@@ -363,7 +363,7 @@ fn write(world: &mut World, job: &Value) {
 fn copied(world: &mut World, pod: &str) -> Option<Answer> {
     let job = world.helpers.of_pod(pod)?.clone();
     let kind = job["metadata"]["labels"]["kubectl-mariadb/helper"].as_str();
-    let (task, mark) = (command(&job, 5), command(&job, 7));
+    let (task, mark) = (command(&job, 5), command(&job, 6));
     if !matches!(kind, Some("seed" | "place")) || task == "new" {
         return None;
     }

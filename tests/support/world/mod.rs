@@ -26,6 +26,7 @@ pub mod helpers;
 mod init_containers;
 mod objects;
 mod operator;
+mod relay;
 pub mod replication;
 mod restoring;
 pub mod rolling;

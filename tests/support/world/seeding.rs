@@ -211,7 +211,7 @@ fn master_info(cluster: &Cluster, ordinal: u32) -> Option<String> {
 }
 
 impl Shared {
-    /// In a helper pod: the file with the replication source.
+    /// In a helper pod: the file with the replication source, or the copy.
     pub(super) async fn take_over(self, mut exec: Exec, set: String, ordinal: u32) {
         let mut script = Vec::new();
         while let Some(line) = exec.line().await {
@@ -220,10 +220,12 @@ impl Shared {
             }
             script.push(line);
         }
-        assert!(
-            script.iter().any(|line| line.contains("master.info")),
-            "{script:?}"
-        );
+        if super::relay::is_probe(&script) {
+            return self.answer_probe(exec).await;
+        }
+        if script.last().is_some_and(|call| call == "unpack_copy") {
+            return self.unpack_copy(exec, &set, ordinal, &script).await;
+        }
         let size = script
             .iter()
             .find_map(|line| line.strip_prefix("size='")?.strip_suffix('\''))
@@ -336,14 +338,19 @@ impl Shared {
             exec.stderr("the container has no mariadb-backup\n").await;
             return exec.exit(1).await;
         }
-        let to = script
-            .iter()
-            .find_map(|line| line.strip_prefix("to='TCP4:10.0.9."))
-            .expect("somewhere to send it");
-        let ordinal: u32 = to.split(':').next().unwrap().parse().unwrap();
+        self.send_to_peer(exec, &script, &donor.to_string(), "")
+            .await;
+    }
+
+    /// In a helper pod. The copy consists of the ordinal of its donor.
+    async fn unpack_copy(self, mut exec: Exec, set: &str, ordinal: u32, script: &[String]) {
+        let Some(copy) = self.receive_from_peer(&mut exec, script).await else {
+            return;
+        };
+        let donor: u32 = copy.parse().unwrap();
         {
             let mut world = self.lock();
-            let cluster = world.cluster(&set);
+            let cluster = world.cluster(set);
             // The replica of a primary keeps its own account.
             let is_primary = !cluster.as_replication().follows(donor);
             let seeding = &mut cluster.seeding;

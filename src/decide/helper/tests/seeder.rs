@@ -1,30 +1,26 @@
-//! The helper that takes a copy for a new replica: what it mounts, from where it accepts a connection, and what its log says.
+//! The helper that takes a copy for a new replica: what it mounts, and what its log says.
 
 use serde_json::json;
 
-use super::super::{HelperKind, Template, finished, way_to};
+use super::super::{HelperKind, Template, finished};
 use super::template;
 use crate::model::names::Ordinal;
 use crate::model::testing::stateful_set;
 
 #[test]
-fn a_seeder_writes_to_the_new_volume_alone_and_listens_to_one_server() {
+fn a_seeder_writes_to_the_new_volume_alone() {
     let (set, template) = (stateful_set(3), template());
     let template = Template {
         set: &set,
         template: &template,
     };
-    let helper = template
-        .seeder(Ordinal(3), "/var/lib/mysql", "10.0.0.12")
-        .unwrap();
+    let helper = template.seeder(Ordinal(3), "/var/lib/mysql").unwrap();
     assert_eq!(
         (helper.kind, helper.name.as_str()),
         (HelperKind::Seed, "db-3-seed")
     );
     assert_eq!(helper.claims, [("data-db-3".to_owned(), true)]);
     let spec = &helper.job["spec"]["template"]["spec"];
-    let listen = "TCP4-LISTEN:4444,reuseaddr,range=10.0.0.12/32,accept-timeout=120";
-    assert_eq!(spec["containers"][0]["command"][6], listen);
     // Crash recovery of a copy requires the resources of the server, but no password.
     assert_eq!(
         spec["containers"][0]["resources"],
@@ -38,22 +34,6 @@ fn a_seeder_writes_to_the_new_volume_alone_and_listens_to_one_server() {
     assert!(
         helper.job["spec"]["template"]["metadata"]["labels"]["app"].is_null(),
         "it would be taken for a member"
-    );
-
-    let six = template
-        .seeder(Ordinal(3), "/var/lib/mysql", "fd00::c")
-        .unwrap();
-    let listen = "TCP6-LISTEN:4444,reuseaddr,range=[fd00::c]/128,accept-timeout=120";
-    assert_eq!(
-        six.job["spec"]["template"]["spec"]["containers"][0]["command"][6],
-        listen
-    );
-    assert_eq!(
-        (way_to("10.0.0.9"), way_to("fd00::9")),
-        (
-            "TCP4:10.0.0.9:4444".to_owned(),
-            "TCP6:[fd00::9]:4444".to_owned()
-        )
     );
 }
 

@@ -9,6 +9,7 @@ use crate::decide::operation::manager;
 use crate::decide::operation::plan::Refusal;
 use crate::decide::operation::standby::standby_refusal;
 use crate::decide::operation::stopped::Stopped;
+use crate::decide::route::MemberTraffic;
 use crate::decide::rules::restore as rules;
 use crate::decide::sql::{On, SqlEffect, choose};
 use crate::model::backup::{Backup, Method};
@@ -139,6 +140,7 @@ pub(super) fn examine(
                 mark: seen.taken.strftime("%Y%m%dt%H%M%S").to_string(),
                 datadir,
                 data,
+                member_traffic: MemberTraffic::of(seen),
             },
             roles: FormerRoles {
                 is_galera,

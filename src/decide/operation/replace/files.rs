@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::decide::route::MemberTraffic;
 use crate::model::backup::Backup;
 use crate::model::names::Ordinal;
 
@@ -39,6 +40,9 @@ pub struct RestoreVolumes {
     pub mark: String,
     pub datadir: String,
     pub data: BTreeMap<Ordinal, String>,
+    /// As the servers showed it before they stopped.
+    #[serde(default)]
+    pub member_traffic: MemberTraffic,
 }
 
 impl RestoreVolumes {

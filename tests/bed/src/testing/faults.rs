@@ -227,6 +227,21 @@ impl Faults {
         self.drop_packets(per_node)
     }
 
+    /// Drops what these pods send to a TCP port of any other pod, as an egress NetworkPolicy would.
+    ///
+    /// # Errors
+    /// A pod has no address, or the rules cannot be set.
+    pub fn block_port(&self, pods: &[Pod], port: u16) -> Result<Vec<Lasting>> {
+        let rules = pods.iter().map(|pod| {
+            let rule = format!(
+                "FORWARD -s {} -p tcp --dport {port} -j DROP",
+                pod.address()?
+            );
+            Ok((pod.node()?.to_owned(), vec![words(&rule)]))
+        });
+        self.drop_packets(rules.collect::<Result<_>>()?)
+    }
+
     /// Makes a node's link slow in both directions. The kernel may have no fixed delay: what grows is the queue.
     ///
     /// # Errors

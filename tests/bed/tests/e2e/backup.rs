@@ -647,8 +647,8 @@ fn acknowledged(log: &str) -> Acknowledged {
     Acknowledged(rows)
 }
 
-/// In an image without `socat`, local backups of both methods are restored as SQL. What requires
-/// that program ends before anything has changed, and names what works.
+/// In an image without `socat`, local backups of both methods are restored as SQL, and copies between
+/// pods travel through exec.
 pub fn without_socat(stage: &Stage) -> Result<()> {
     let written = writing(stage)?.0.stop()?.acknowledged;
     for method in ["logical", "physical"] {
@@ -668,18 +668,5 @@ pub fn without_socat(stage: &Stage) -> Result<()> {
         oracle::check(&stage.cluster, &written)?;
     }
 
-    let failed = done(
-        stage,
-        &[
-            "restore", "db", "--method", "physical", "--from", "physical", "--yes", PATIENT,
-        ],
-        1,
-    )?;
-    ensure!(
-        failed.stderr.contains("socat") && failed.stderr.contains("local"),
-        "{}",
-        told(&failed)
-    );
-    oracle::check(&stage.cluster, &written)?;
-    stage.status(&Expected::default()).map(drop)
+    crate::copies::back_up_and_restore(stage, "the image has no socat")
 }

@@ -10,6 +10,7 @@ mod backup_faults;
 mod catalogue;
 mod contents;
 mod contract;
+mod copies;
 mod disturbed;
 mod documents;
 mod failover;

@@ -4,6 +4,7 @@ use bed::testing::shape::{Habit, Kind, Plain, Readiness, Shape, Start, Version};
 
 use super::{Body, KEEPS, SPOILS, group, habit_groups};
 use crate::apart;
+use crate::copies;
 use crate::disturbed;
 use crate::documents;
 use crate::failover;
@@ -32,6 +33,16 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
     groups.extend(volume_groups(one, other));
     groups.extend(backups(other));
     groups.extend(restores(one, other));
+    groups.extend([
+        group(
+            Shape::new(Kind::Replication, Version::V10_11),
+            &[("copies::port_blocked", SPOILS, copies::port_blocked)],
+        ),
+        group(
+            Shape::new(Kind::Replication, Version::V11_8),
+            &[("copies::with_tls", SPOILS, copies::with_tls)],
+        ),
+    ]);
     let documents = [
         (Kind::Galera, "documents::typed::galera"),
         (Kind::Replication, "documents::typed::replication"),
