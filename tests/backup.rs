@@ -224,7 +224,10 @@ async fn backups_in_a_bucket_are_made_listed_and_restored() {
     let run = async |args: &[&str]| run_in(&server, args, QUICK, &store.env()).await;
     let no_key = ended(&server, &["backup", "list", "s3://shop"]).await;
     assert!(
-        no_key.exit == 2 && no_key.stderr.contains("AWS_ACCESS_KEY_ID is not set"),
+        no_key.exit == 2
+            && no_key
+                .stderr
+                .contains("there are no credentials for s3://shop"),
         "{}",
         no_key.stderr
     );
@@ -233,7 +236,7 @@ async fn backups_in_a_bucket_are_made_listed_and_restored() {
     assert_eq!(store.objects.lock().unwrap().kept["a/monday"], b"all rows");
     let again = run(&["backup", "create", "db", "--to", "s3://shop/a/monday"]).await;
     assert!(
-        again.exit == 1 && again.stderr.contains("has an object a/monday already"),
+        again.exit == 1 && again.stderr.contains("s3://shop/a/monday exists already"),
         "{}",
         again.stderr
     );

@@ -13,7 +13,7 @@ use crate::failure::{Failure, Kind};
 ///
 /// # Errors
 /// The address of the proxy is no URL, or has a scheme that is not supported.
-pub(super) fn choose(
+pub fn choose(
     server: &Uri,
     configured: Option<&str>,
     env: &BTreeMap<String, String>,

@@ -10,7 +10,7 @@ use super::age::duration;
 use super::style::Label;
 use super::styled::{Column, Span, Styled};
 use crate::failure::Exit;
-use crate::model::backup::place::{OnClaim, Place};
+use crate::model::backup::place::Place;
 use crate::model::backup::{Backup, Compression, Database, Stored, listed as names_of};
 use crate::model::names::Target;
 use crate::model::operator::BackupKind;
@@ -223,16 +223,9 @@ impl BackupList {
         let made = |file: &Stored| file.backup.as_ref().map_or(file.modified, Backup::as_of);
         files.sort_by(|a, b| made(b).cmp(&made(a)).then_with(|| a.name.cmp(&b.name)));
         let place = |name: &str| match folder {
-            Place::Claim(on) => Place::Claim(OnClaim {
-                claim: on.claim.clone(),
-                file: Some(name.to_owned()),
-            }),
-            Place::Bucket { bucket, .. } => Place::Bucket {
-                bucket: bucket.clone(),
-                key: name.to_owned(),
-            },
-            Place::Local(folder) => Place::Local(folder.join(name)),
-            Place::Snapshot(_) => Place::Snapshot(name.to_owned()),
+            // A listing of a bucket has whole keys.
+            Place::Bucket { .. } => folder.with_path(name),
+            _ => folder.join(name),
         };
         let (mut backups, mut others) = (Vec::new(), Vec::new());
         for stored in files {

@@ -12,8 +12,8 @@ use crate::model::fact::Why;
 use crate::model::gtid::Errant;
 
 use super::SEND;
-use super::file::Part;
 use super::replay::BINLOG;
+use super::storage::local::Part;
 
 const ERRANT: &str = include_str!("errant.sh");
 

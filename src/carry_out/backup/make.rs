@@ -1,90 +1,141 @@
 //! Stores the backup that a server sends.
 
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
+use std::time::Duration;
 
-use crate::api::transfer::{Received, receive};
+use tokio::time::sleep;
+
+use crate::api::transfer::{Cut, Received, receive, value};
+use crate::carry_out::relay::{Side, relay};
 use crate::model::backup::Backup;
 use crate::model::fact::Why;
 
-use super::bucket::ObjectStore;
-use super::store::Store;
-use super::{Order, Part, Sent, describe, second};
+use super::storage::claim::{Store, measured};
+use super::storage::local::LocalStorage;
+use super::storage::{Storage, StorageError};
+use super::{Order, Sent, second};
+
+/// The pause between two checks of the size of a file that a helper pod receives.
+const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Where a backup is stored.
 #[derive(Clone, Copy)]
 pub enum To<'a> {
     Local(&'a Path),
-    Claim(&'a Store<'a>, &'a str),
-    Bucket(&'a ObjectStore, &'a str),
+    File(&'a dyn Storage, &'a str),
 }
 
 impl Order<'_> {
-    /// Makes the backup, and describes it. `told`: the number of bytes so far.
+    /// Makes the backup, and describes it. `progress` gets the number of bytes so far.
     ///
     /// # Errors
     /// Why there is no such backup.
-    pub async fn make(&self, to: To<'_>, told: impl FnMut(u64)) -> Result<Backup, Why> {
+    pub async fn make(&self, to: To<'_>, progress: impl FnMut(u64)) -> Result<Backup, Why> {
+        Ok(match to {
+            To::Local(file) => {
+                self.store(&LocalStorage, &file.to_string_lossy(), progress)
+                    .await?
+            }
+            To::File(storage, path) => self.store(storage, path, progress).await?,
+        })
+    }
+
+    /// Like [`Self::make`]. The file appears when it is complete.
+    ///
+    /// # Errors
+    /// Why there is no such backup.
+    pub async fn store(
+        &self,
+        storage: &dyn Storage,
+        path: &str,
+        progress: impl FnMut(u64),
+    ) -> Result<Backup, StorageError> {
         let began = second(self.clock);
-        let sent = match to {
-            To::Local(file) => self.receive(file, told).await?,
-            To::Claim(store, file) => store.take(self, file, told).await?,
-            To::Bucket(objects, key) => self.upload(objects, key, told).await?,
-        };
-        let backup = self.described(began, sent);
-        match to {
-            To::Local(file) => describe(file, &backup).map_err(|problem| {
-                Why::Failed(format!(
-                    "{} is complete, but its description cannot be written: {problem}",
-                    file.display()
-                ))
-            })?,
-            To::Claim(store, file) => store.keep(file, &backup).await?,
-            To::Bucket(objects, key) => objects.describe(key, &backup).await?,
+        if let Some(claim) = storage.as_claim() {
+            let sent = self.send_to_pod(claim, path, progress).await;
+            if sent.is_err() {
+                claim.discard_part(path).await;
+            }
+            let backup = self.described(began, sent?);
+            claim.keep(path, &backup).await?;
+            return Ok(backup);
         }
+
+        let backup = self.described(
+            began,
+            self.send_through_exec(storage, path, progress).await?,
+        );
+        storage
+            .write_description(path, &backup)
+            .await
+            .map_err(|error| {
+                let name = storage.display(path);
+                Why::Failed(format!(
+                    "{name} is complete, but has no description: {error}"
+                ))
+            })?;
         Ok(backup)
     }
 
-    /// The file appears when it is complete.
-    async fn receive(&self, file: &Path, mut told: impl FnMut(u64)) -> Result<Sent, Why> {
-        let local =
-            |problem| Why::Failed(format!("{} cannot be written: {problem}", file.display()));
-        let mut part = Part::create(file).map_err(local)?;
+    async fn send_through_exec(
+        &self,
+        storage: &dyn Storage,
+        path: &str,
+        mut progress: impl FnMut(u64),
+    ) -> Result<Sent, StorageError> {
+        let mut writer = storage.create(path, self.contents.data_bytes()).await?;
         let (script, mut size) = (self.script(), 0);
-        let taken = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
+        let received = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
             size += bytes.len() as u64;
-            told(size);
-            part.file.write_all(bytes)
+            progress(size);
+            writer.write(bytes).await.map_err(io::Error::other)
         });
-        let Received { size, sha256, said } = taken.await.map_err(|cut| cut.why(local))?;
+        let Received { size, sha256, said } = received.await.map_err(|cut| match cut {
+            Cut::Local(error) => error.downcast().unwrap_or_else(StorageError::Sink),
+            Cut::Remote(why) => why.into(),
+        })?;
+
         let sent = Sent::new(&said, size, sha256)?;
-        part.keep().map_err(local)?;
+        writer.finish().await?;
         Ok(sent)
     }
-}
 
-impl Order<'_> {
-    /// The object appears when it is complete.
-    async fn upload(
+    /// The backup goes from pod to pod, directly where that is possible and safe.
+    async fn send_to_pod(
         &self,
-        objects: &ObjectStore,
-        key: &str,
-        mut told: impl FnMut(u64),
+        claim: &Store<'_>,
+        path: &str,
+        mut progress: impl FnMut(u64),
     ) -> Result<Sent, Why> {
-        let mut upload = objects.upload(key).await?;
-        let (script, mut size) = (self.script(), 0);
-        let taken = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
-            size += bytes.len() as u64;
-            told(size);
-            upload
-                .write(bytes)
-                .await
-                .map_err(|why| io::Error::other(why.to_string()))
-        });
-        let Received { size, sha256, said } = taken
-            .await
-            .map_err(|cut| cut.why(|problem| Why::Failed(problem.to_string())))?;
-        upload.complete().await?;
-        Sent::new(&said, size, sha256)
+        let no_address = || Why::Failed(format!("{} has no IP address", self.pod.name));
+        let sender = Side {
+            pod: &self.pod,
+            ip: self.ip.as_deref().ok_or_else(no_address)?,
+            script: self.script(),
+        };
+        let receiver = Side {
+            pod: &claim.pod,
+            ip: &claim.ip,
+            script: Store::receiving_script(path),
+        };
+
+        let report_progress = async {
+            loop {
+                sleep(SIZE_CHECK_INTERVAL).await;
+                if let Some(size) = claim.part_size(path).await {
+                    progress(size);
+                }
+            }
+        };
+        let (sent, received) = tokio::select! {
+            relayed = relay(self.api, self.member_traffic, &sender, &receiver) => relayed?,
+            never = report_progress => never,
+        };
+
+        let (size, sha256) = measured(&received)
+            .filter(|(size, _)| value(&sent, "sent") == Some(&size.to_string()))
+            .ok_or_else(|| Why::Failed("not everything has arrived on the volume".to_owned()))?;
+        Sent::new(&sent, size, sha256)
     }
 }

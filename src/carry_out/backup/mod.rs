@@ -1,9 +1,7 @@
 //! Backups: made from a server, stored in a local file or on a PVC, tried on a temporary server, and loaded.
 
-pub mod bucket;
 pub mod drill;
 pub mod errant;
-mod file;
 pub mod loader;
 mod make;
 pub mod operated;
@@ -13,8 +11,7 @@ mod replace;
 mod replay;
 mod restore;
 mod schemas;
-pub mod snapshot;
-pub mod store;
+pub mod storage;
 
 use std::fs::File;
 use std::path::Path;
@@ -29,12 +26,11 @@ use crate::process::Clock;
 
 use super::in_pod;
 
-use file::{Part, describe};
-pub use file::{all, described, intact, remove};
 pub use make::To;
 use order::Sent;
 pub use order::{Order, contents, events};
 use schemas::foreign_folder_filter;
+pub use storage::local::remove;
 
 const SEND: &str = include_str!("send.sh");
 const FILES: &str = concat!(

@@ -32,7 +32,7 @@ use crate::model::snapshot::Snapshot;
 use crate::model::undertaking::JOURNAL_LABEL;
 
 use super::drill::Drill;
-use super::store::{Store, measured};
+use super::storage::claim::{Store, measured};
 use super::{FILES, events, second};
 
 const REPLACE: &str = include_str!("replace.sh");
@@ -103,7 +103,8 @@ impl FileStep<'_> {
         self.has_no_other_pod().await?;
         let (name, place) = (
             self.volumes.staging(),
-            Place::parse(point.place.clone().into()).map_err(Denied::Refused)?,
+            Place::parse(point.place.clone().into())
+                .map_err(|error| Denied::Refused(error.to_string()))?,
         );
         let helper = self.staging_helper(if let Place::Claim(on) = &place {
             Some(&on.claim)

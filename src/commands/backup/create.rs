@@ -3,17 +3,18 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::carry_out::backup::bucket::ObjectStore;
 use crate::carry_out::backup::operated::Description;
-use crate::carry_out::backup::snapshot::NewSnapshot;
-use crate::carry_out::backup::store::Store;
-use crate::carry_out::backup::{Order, To, contents, events};
+use crate::carry_out::backup::storage::snapshot::NewSnapshot;
+use crate::carry_out::backup::storage::{Storage, StorageError};
+use crate::carry_out::backup::{Order, contents, events};
 use crate::cli::Request;
 use crate::cli::backup::{BackupMethod, Beside, Create};
+use crate::decide::backup::databases::select_databases;
+use crate::decide::backup::request::{BackupRequest, choose_place};
 use crate::decide::backup::source::{awaited, source};
 use crate::failure::{Exit, Failure, Kind};
-use crate::model::backup::place::{Destination, OnClaim, Place};
-use crate::model::backup::{Backup, Database, Method, is_own, listed};
+use crate::model::backup::place::{Destination, Place};
+use crate::model::backup::{Backup, Method, listed};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::BackupKind;
@@ -24,13 +25,13 @@ use crate::output::backup::{RanBackup, StoredBackup};
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, limited, run_async, until_interrupted};
 
-use super::near::file_of;
 use super::site::{Site, failed};
+use super::storages::Access;
 
 /// `backup create`.
 pub fn create(request: &Request, args: &Create, process: &Process, printer: &mut Printer) -> Exit {
-    match (method(args), &args.to) {
-        (Err(why), _) => printer.fail(&Failure::new(Kind::Usage, why)),
+    match (backup_request(args).method(), &args.to) {
+        (Err(why), _) => printer.fail(&Failure::new(Kind::Usage, why.to_string())),
         (Ok(_), Some(Destination::Object(kind, name))) => {
             operated((*kind, name), request, args, process, printer)
         }
@@ -43,33 +44,17 @@ pub fn create(request: &Request, args: &Create, process: &Process, printer: &mut
     }
 }
 
-/// The method, unless the flags contradict each other.
-fn method(args: &Create) -> Result<Method, &'static str> {
-    let to_snapshot = matches!(args.to, Some(Destination::Place(Place::Snapshot(_))));
-    let method = match args.method {
-        None if to_snapshot => Method::Snapshot,
-        None | Some(BackupMethod::Logical) => Method::Logical,
-        Some(BackupMethod::Physical) => Method::Physical,
-        Some(BackupMethod::Snapshot) => Method::Snapshot,
-    };
-    if matches!(args.to, Some(Destination::Object(..)))
-        && (args.method.is_some() || args.from.is_some() || !args.database.is_empty())
-    {
-        Err(
-            "the object of mariadb-operator describes the backup: leave out --method, --from and -D",
-        )
-    } else if args.to.is_some() && to_snapshot != (method == Method::Snapshot) {
-        Err(
-            "--method snapshot and --to volumesnapshot/NAME belong together: leave out one of the flags",
-        )
-    } else if args.snapshot_class.is_some() && method != Method::Snapshot {
-        Err("--snapshot-class requires --method snapshot")
-    } else if method != Method::Logical && !args.database.is_empty() {
-        Err(
-            "a physical backup or a snapshot contains all databases: leave out -D, or use --method logical",
-        )
-    } else {
-        Ok(method)
+fn backup_request(args: &Create) -> BackupRequest<'_> {
+    BackupRequest {
+        to: args.to.as_ref(),
+        method: args.method.map(|method| match method {
+            BackupMethod::Logical => Method::Logical,
+            BackupMethod::Physical => Method::Physical,
+            BackupMethod::Snapshot => Method::Snapshot,
+        }),
+        names_source: args.from.is_some(),
+        names_databases: !args.database.is_empty(),
+        names_snapshot_class: args.snapshot_class.is_some(),
     }
 }
 
@@ -82,15 +67,14 @@ async fn recorded(
     printer: &mut Printer,
 ) -> Result<(Place, Backup), Failure> {
     let site = Site::find(request, args.target.as_ref(), None, process).await?;
-    let place = named(
-        args,
-        method,
-        &format!(
-            "{}-{}",
-            site.target.name,
-            process.clock.now().strftime("%Y%m%dT%H%M%SZ")
-        ),
-    );
+    let given = match &args.to {
+        Some(Destination::Place(Place::Local(folder))) if folder.is_dir() => {
+            Some(Place::Local(folder.join("")))
+        }
+        Some(Destination::Place(place)) => Some(place.clone()),
+        _ => None,
+    };
+    let place = choose_place(given, method, &site.target.name, process.clock.now());
     if let Place::Local(file) = &place {
         free(file)?;
     }
@@ -101,30 +85,6 @@ async fn recorded(
         printer.progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {why}"));
     }
     Ok((place, backup))
-}
-
-/// The place of the backup, with `name` unless the user has given one.
-fn named(args: &Create, method: Method, name: &str) -> Place {
-    let Some(Destination::Place(place)) = args.to.clone() else {
-        return if method == Method::Snapshot {
-            Place::Snapshot(name.to_lowercase())
-        } else {
-            Place::Local(name.into())
-        };
-    };
-    match place {
-        Place::Local(folder) if folder.is_dir() => Place::Local(folder.join(name)),
-        Place::Claim(OnClaim { claim, file: None }) => Place::Claim(OnClaim {
-            claim,
-            file: Some(name.to_owned()),
-        }),
-        Place::Bucket { bucket, key } if key.is_empty() || key.ends_with('/') => Place::Bucket {
-            bucket,
-            key: key + name,
-        },
-        Place::Snapshot(given) if given.is_empty() => Place::Snapshot(name.to_lowercase()),
-        place => place,
-    }
 }
 
 /// The result of `making`, unless the user or the time limit ends it.
@@ -138,13 +98,15 @@ async fn ended<T>(
         limited(limit, "no backup was made", making),
     )
     .await;
-    made.map_err(|failure| {
-        if failure.kind == Kind::Interrupted {
-            failure.and("no backup was made")
-        } else {
-            failure
-        }
-    })
+    made.map_err(note_no_backup)
+}
+
+fn note_no_backup(failure: Failure) -> Failure {
+    if failure.kind == Kind::Interrupted {
+        failure.and("no backup was made")
+    } else {
+        failure
+    }
 }
 
 /// A backup that mariadb-operator makes.
@@ -232,7 +194,7 @@ async fn order<'a>(
     let mut there = contents(&site.api, &order.pod, &awaited(seen, ordinal))
         .await
         .map_err(|denied| unseen(denied.into()))?;
-    there.databases = wanted(there.databases, databases, &order.pod.name)?;
+    there.databases = select_databases(there.databases, databases, &order.pod.name)?;
     there.events = events(&site.api, seen).await;
     Ok(Order {
         contents: there,
@@ -280,39 +242,11 @@ async fn stored(
         ExpectedSize::Uncompressed(order.contents.data_bytes()),
         ExpectedSize::About,
     );
-    let failed = |why: Why| Failure::new(failed(&why).kind, format!("the backup failed: {why}"));
-    let mut make = async |to: To<'_>| {
-        Box::pin(order.make(to, printer.transfer(expected)))
-            .await
-            .map_err(failed)
+    let explain = |failure: Failure| Failure {
+        message: format!("the backup failed: {}", failure.message),
+        ..failure
     };
     match place {
-        Place::Local(file) => ended(process, args.timeout, make(To::Local(file))).await,
-        Place::Bucket { bucket, key } => {
-            let objects = ObjectStore::new(bucket, &process.env)?;
-            let making = async {
-                objects.free(key).await.map_err(failed)?;
-                make(To::Bucket(&objects, key)).await
-            };
-            let made = ended(process, args.timeout, making).await;
-            objects.abandon().await;
-            made
-        }
-        Place::Claim(on) => {
-            let beside = Beside {
-                timeout: args.timeout,
-                ..Beside::default()
-            };
-            let making = |pod| async move {
-                make(To::Claim(
-                    &Store::new(api, pod).map_err(failed)?,
-                    file_of(on)?,
-                ))
-                .await
-            };
-            site.beside(site.store(&on.claim, true), &beside, making)
-                .await
-        }
         Place::Snapshot(name) => {
             let claim = seen
                 .data_claim(choice.ordinal)
@@ -328,56 +262,34 @@ async fn stored(
                 snapshot
                     .take(&order, &claim, &datadir, |text| printer.progress(text))
                     .await
-                    .map_err(failed)
+                    .map_err(|why| explain(failed(&why)))
             };
             let made = ended(process, args.timeout, Box::pin(making)).await;
             snapshot.abandon().await;
             made
         }
-    }
-}
-
-/// The databases that the user names, or all that belong to users.
-pub(super) fn wanted(
-    all: Vec<Database>,
-    named: &[String],
-    pod: &str,
-) -> Result<Vec<Database>, Failure> {
-    if let Some(missing) = named
-        .iter()
-        .find(|name| !all.iter().any(|database| database.name == **name))
-    {
-        let names: Vec<&str> = all
-            .iter()
-            .map(|database| database.name.as_str())
-            .filter(|name| !is_own(name))
-            .collect();
-        return Err(
-            Failure::new(Kind::NotFound, format!("{pod} has no database {missing}"))
-                .hint(format!("its databases: {}", names.join(", "))),
-        );
-    }
-    if let Some(own) = named.iter().find(|name| is_own(name)) {
-        let text = format!(
-            "{own} belongs to the server: a dump of it would replace accounts and settings when it is restored"
-        );
-        return Err(Failure::new(Kind::Refused, text));
-    }
-    let is_wanted = |database: &Database| {
-        if named.is_empty() {
-            !is_own(&database.name)
-        } else {
-            named.contains(&database.name)
+        _ => {
+            let path = place.path();
+            let making = async |storage: &dyn Storage| {
+                if storage.find(&path).await?.is_some() {
+                    return Err(StorageError::Exists(place.to_string()).into());
+                }
+                let made = order
+                    .store(storage, &path, printer.transfer(expected))
+                    .await;
+                made.map_err(|error| explain(error.into()))
+            };
+            let beside = Beside {
+                timeout: args.timeout,
+                ..Beside::default()
+            };
+            let storages = site.storages(&beside);
+            storages
+                .open(place, Access::Write, making)
+                .await
+                .map_err(note_no_backup)
         }
-    };
-    let wanted: Vec<Database> = all.into_iter().filter(is_wanted).collect();
-    if wanted.is_empty() {
-        return Err(Failure::new(
-            Kind::Other,
-            format!("{pod} has no database of users: there is nothing to back up"),
-        ));
     }
-    Ok(wanted)
 }
 
 /// Whether the file can be created without replacing another one.

@@ -9,6 +9,7 @@ use crate::carry_out::backup::drill::Drill;
 use crate::carry_out::backup::{Order, To};
 use crate::cli::Request;
 use crate::cli::backup::{Beside, Extract};
+use crate::decide::backup::databases::select_databases;
 use crate::decide::backup::logs::{Window, window};
 use crate::decide::route::MemberTraffic;
 use crate::failure::{Exit, Failure};
@@ -20,9 +21,10 @@ use crate::output::backup::StoredBackup;
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
-use super::create::{free, wanted};
+use super::create::free;
 use super::near::Near;
 use super::site::{Site, failed};
+use super::storages::Storages;
 use super::stored::Rehearsal;
 
 /// `backup extract`.
@@ -34,7 +36,8 @@ pub fn extract(
 ) -> Exit {
     let work = async {
         free(&args.to)?;
-        let near = Near::get(&args.file, process, printer).await?;
+        let storages = Storages::new(request, &args.beside, process);
+        let near = Near::get(&args.file, &storages, printer).await?;
         let site = Site::find(request, args.beside.like.as_ref(), near.cluster(), process).await?;
         let extraction = Extraction {
             near: &near,
@@ -88,7 +91,8 @@ impl Extraction<'_> {
                 None => (backup.as_of(), backup.gtid.clone()),
             };
             let mut contents = drill.contents().await.map_err(|why| failed(&why))?;
-            contents.databases = wanted(contents.databases, self.databases, "the backup")?;
+            contents.databases =
+                select_databases(contents.databases, self.databases, "the backup")?;
             contents.events.clone_from(&backup.contents.events);
             let names: Vec<&str> = contents
                 .databases

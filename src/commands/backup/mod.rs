@@ -6,6 +6,7 @@ mod extract;
 mod near;
 mod show;
 mod site;
+mod storages;
 mod stored;
 
 pub use create::create;
@@ -14,7 +15,8 @@ pub use errant::errant;
 pub(super) use errant::save_errant;
 pub(super) use extract::Extraction;
 pub use extract::extract;
-pub(super) use near::{Near, fetch, file_of, last, whole};
+pub(super) use near::Near;
 pub use show::show;
-pub(super) use site::{Site, failed};
+pub(super) use site::Site;
+pub(super) use storages::Storages;
 pub use stored::{list, verify};

@@ -9,9 +9,6 @@ use crate::api::connect::connect;
 use crate::api::objects::{Scope, get_stateful_set, list_stateful_sets};
 use crate::api::secret::with_password;
 use crate::api::writes::{Denied, Resource, read};
-use crate::carry_out::backup::bucket::ObjectStore;
-use crate::carry_out::backup::store::Store;
-use crate::carry_out::backup::{described, snapshot};
 use crate::carry_out::helper::Helpers;
 use crate::carry_out::journal::record_backup;
 use crate::carry_out::prepare::whole_set;
@@ -29,8 +26,6 @@ use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::{self, Depth};
 use crate::process::{Process, limited, until_interrupted};
-
-use super::near::file_of;
 
 /// A cluster, and what helper pods are made from.
 pub(in crate::commands) struct Site<'a> {
@@ -50,12 +45,7 @@ impl<'a> Site<'a> {
         of: Option<&str>,
         process: &'a Process,
     ) -> Result<Self, Failure> {
-        let api = connect(
-            &(&request.connection).into(),
-            &process.env,
-            process.home.as_deref(),
-        )
-        .await?;
+        let api = connect_to(request, process).await?;
         let api = with_password(api, request.password_from.as_ref(), false).await?;
         let target = match (like, of) {
             (None, Some(name)) if get_stateful_set(&api, api.namespace(), name).await.is_ok() => {
@@ -75,12 +65,7 @@ impl<'a> Site<'a> {
         like: Option<&TargetName>,
         process: &'a Process,
     ) -> Result<Self, Failure> {
-        let api = connect(
-            &(&request.connection).into(),
-            &process.env,
-            process.home.as_deref(),
-        )
-        .await?;
+        let api = connect_to(request, process).await?;
         let target = match like {
             Some(_) => changed_target(&api, like, false, process.terminal).await?,
             None => {
@@ -196,27 +181,7 @@ impl<'a> Site<'a> {
 
     /// The description of a backup, without reading the backup itself.
     pub(in crate::commands) async fn described(&self, place: &Place) -> Result<Backup, Failure> {
-        let found = match place {
-            Place::Local(file) => described(file).map_err(Why::Failed),
-            Place::Bucket { bucket, key } => {
-                ObjectStore::new(bucket, &self.process.env)?
-                    .backup(key)
-                    .await
-            }
-            Place::Snapshot(name) => snapshot::described(&self.api, name).await,
-            Place::Claim(on) => {
-                let file = file_of(on)?;
-                let reading = |pod| async {
-                    Ok(Store::new(&self.api, pod)
-                        .map_err(|why| failed(&why))?
-                        .backup(file)
-                        .await)
-                };
-                Box::pin(self.beside(self.store(&on.claim, false), &Beside::default(), reading))
-                    .await?
-            }
-        };
-        found.map_err(|why| failed(&why))
+        self.storages(&Beside::default()).describe(place).await
     }
 
     /// The cluster as `status` sees it, with the record of its last backup.
@@ -338,6 +303,11 @@ impl Site<'_> {
         }
         Ok(())
     }
+}
+
+pub(super) async fn connect_to(request: &Request, process: &Process) -> Result<Api, Failure> {
+    let flags = (&request.connection).into();
+    connect(&flags, &process.env, process.home.as_deref()).await
 }
 
 fn unmade(denied: Denied) -> Failure {

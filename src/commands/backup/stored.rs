@@ -2,24 +2,24 @@
 
 use std::time::Instant;
 
-use crate::api::connect::connect;
-use crate::carry_out::backup::bucket::ObjectStore;
 use crate::carry_out::backup::drill::{Drill, Inventory};
-use crate::carry_out::backup::store::Store;
-use crate::carry_out::backup::{all, snapshot};
+use crate::carry_out::backup::storage::Storage;
+use crate::carry_out::backup::storage::claim::Store;
 use crate::cli::Request;
 use crate::cli::backup::{Beside, Level, List, Verify};
+use crate::decide::backup::databases::select_databases;
 use crate::failure::{Exit, Failure, Kind};
-use crate::model::backup::place::{OnClaim, Place};
+use crate::model::backup::place::Place;
 use crate::model::backup::{Backup, Contents, Database, Method};
 use crate::model::fact::Why;
 use crate::output::Printer;
 use crate::output::backup::{BackupList, Restored, StoredBackup};
+use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
-use super::create::wanted;
-use super::near::{Near, fetch, file_of, useless, whole};
+use super::near::{Near, useless};
 use super::site::{Site, failed};
+use super::storages::{Access, Storages, file_path};
 
 /// `backup list`.
 pub fn list(request: &Request, args: &List, process: &Process, printer: &mut Printer) -> Exit {
@@ -28,48 +28,10 @@ pub fn list(request: &Request, args: &List, process: &Process, printer: &mut Pri
         .folder
         .clone()
         .unwrap_or_else(|| Place::Local(".".into()));
-    let found = match &folder {
-        Place::Local(path) => all(path)
-            .map(|found| BackupList::stored(&folder, found, now))
-            .map_err(|problem| {
-                Failure::new(
-                    Kind::NotFound,
-                    format!("the folder {} cannot be read: {problem}", path.display()),
-                )
-            }),
-        Place::Claim(OnClaim { file: Some(_), .. }) => {
-            let failure = Failure::new(Kind::Usage, format!("{folder} is a file"));
-            Err(failure.hint("list a whole volume: pvc/NAME"))
-        }
-        Place::Claim(place) => run_async(false, async {
-            let site = Site::any(request, args.beside.like.as_ref(), process).await?;
-            let files = site.beside(site.store(&place.claim, false), &args.beside, |pod| async {
-                let store = Store::new(&site.api, pod).map_err(|why| failed(&why))?;
-                store.files().await.map_err(|why| failed(&why))
-            });
-            Ok(BackupList::stored(&folder, files.await?, now))
-        }),
-        Place::Bucket { bucket, key } => run_async(process.signals, async {
-            let files = ObjectStore::new(bucket, &process.env)?
-                .list(key)
-                .await
-                .map_err(|why| failed(&why))?;
-            Ok(BackupList::stored(&folder, files, now))
-        }),
-        Place::Snapshot(prefix) => run_async(process.signals, async {
-            let api = connect(
-                &(&request.connection).into(),
-                &process.env,
-                process.home.as_deref(),
-            )
-            .await?;
-            let mut found = snapshot::list(&api).await.map_err(|why| failed(&why))?;
-            found.retain(|stored| stored.name.starts_with(prefix));
-            Ok(BackupList::stored(&folder, found, now))
-        }),
-    };
-    match found {
-        Ok(list) => printer.show(&list),
+    let storages = Storages::new(request, &args.beside, process);
+    let listing = async |storage: &dyn Storage| Ok(storage.list_backups(&folder.path()).await?);
+    match run_async(false, storages.open(&folder, Access::Read, listing)) {
+        Ok(files) => printer.show(&BackupList::stored(&folder, files, now)),
         Err(failure) => printer.fail(&failure),
     }
 }
@@ -102,36 +64,18 @@ async fn compared(
         )
         .hint("add --level start")
     };
-    let backup = match place {
-        Place::Local(file) => whole(file)?,
-        Place::Bucket { bucket, key } => {
-            fetch(
-                &ObjectStore::new(bucket, &process.env)?,
-                place,
-                key,
-                None,
-                process,
-                printer,
-            )
-            .await?
-        }
-        Place::Claim(on) => {
-            let (file, site) = (
-                file_of(on)?,
-                Site::any(request, args.beside.like.as_ref(), process).await?,
-            );
-            let comparing = |pod| async {
-                let store = Store::new(&site.api, pod).map_err(|why| failed(&why))?;
-                store
-                    .intact(file)
-                    .await
-                    .map_err(|why| useless(why.to_string()))
-            };
-            site.beside(site.store(&on.claim, false), &args.beside, comparing)
-                .await?
-        }
-        Place::Snapshot(_) => return Err(unknown()),
+    if matches!(place, Place::Snapshot(_)) {
+        return Err(unknown());
+    }
+    let path = file_path(place)?;
+    let comparing = async |storage: &dyn Storage| {
+        let expected = ExpectedSize::About(storage.get(&path).await?.size_bytes);
+        Ok(storage
+            .verify(&path, &mut printer.transfer(expected))
+            .await?)
     };
+    let storages = Storages::new(request, &args.beside, process);
+    let backup = storages.open(place, Access::Read, comparing).await?;
     backup
         .dump
         .sha256
@@ -146,7 +90,8 @@ async fn restored(
     process: &Process,
     printer: &mut Printer,
 ) -> Result<StoredBackup, Failure> {
-    let near = Near::get(&args.file, process, printer).await?;
+    let storages = Storages::new(request, &args.beside, process);
+    let near = Near::get(&args.file, &storages, printer).await?;
     let site = Site::find(request, args.beside.like.as_ref(), near.cluster(), process).await?;
     let starts = args.level == Level::Start;
     let accepts = |backup: &Backup| match backup.method {
@@ -169,7 +114,7 @@ async fn restored(
         missing(&backup.contents, &there).map_or(Ok(()), |missing| Err(useless(missing)))?;
         Ok(Some((
             inventory,
-            wanted(there.databases, &[], "the backup")?,
+            select_databases(there.databases, &[], "the backup")?,
         )))
     };
     let (backup, seconds, read) = Rehearsal {
@@ -234,7 +179,8 @@ impl Rehearsal<'_> {
         let (seconds, result) = site.beside(helper, beside, |pod| async {
             let drill = Drill::new(&site.api, pod).map_err(|why| failed(&why))?;
             if let Place::Claim(on) = place {
-                Store::at(&site.api, drill.pod.clone()).intact(file_of(on)?).await.map_err(|why| useless(why.to_string()))?;
+                let store = Store::at(&site.api, drill.pod.clone()).of_claim(&on.claim);
+                store.verify(&place.path(), &mut |_| {}).await?;
             }
             printer.progress(&format!("restoring {}, as of {}", backup.names(), backup.as_of()));
             let began = Instant::now();

@@ -2,17 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::carry_out::backup::bucket::ObjectStore;
 use crate::carry_out::backup::remove;
-use crate::carry_out::backup::store::Store;
 use crate::cli::Request;
 use crate::cli::backup::Beside;
 use crate::cli::operation::Restore;
 use crate::cli::operation::RestoreMethod;
 use crate::cli::write::DryRun;
-use crate::commands::backup::{
-    Extraction, Near, Site, failed, fetch, file_of, free, last, whole as whole_file,
-};
+use crate::commands::backup::{Extraction, Near, Site, Storages, free};
 use crate::decide::backup::logs::window;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::replace::ReplaceRequest;
@@ -20,11 +16,10 @@ use crate::decide::operation::replace::files::RestorePoint;
 use crate::decide::operation::restore::{Replacement, obstacle};
 use crate::decide::rules::restore::STANDBY;
 use crate::failure::{Exit, Failure, Kind};
-use crate::model::backup::place::{OnClaim, Place};
+use crate::model::backup::place::Place;
 use crate::model::backup::{Backup, Method};
 use crate::observe::{self, Depth};
 use crate::output::Printer;
-use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
 use super::begin::whole;
@@ -91,7 +86,7 @@ async fn physical(
         window(&site.with_logs(request.pod_timeout).await?, &backup, until)?;
     }
     let near = if args.whole.write.dry_run == DryRun::None {
-        Some(Near::get(&args.from, process, printer).await?)
+        Some(Near::get(&args.from, &site.storages(&Beside::default()), printer).await?)
     } else {
         None
     };
@@ -146,9 +141,7 @@ fn replacement(
     let at = process.clock.now().strftime("%Y%m%dT%H%M%SZ").to_string();
     let base = match &args.from {
         Place::Local(file) => file.clone(),
-        Place::Claim(on) => PathBuf::from(on.file.clone().unwrap_or_else(|| on.claim.clone())),
-        Place::Bucket { key, .. } => PathBuf::from(last(key)),
-        Place::Snapshot(name) => PathBuf::from(name),
+        place => PathBuf::from(place.local_name()),
     };
     let beside = |what: &str| {
         let mut name = base.clone().into_os_string();
@@ -162,7 +155,15 @@ fn replacement(
             .hint("choose another backup; nothing was changed")
     };
     let local = match &args.from {
-        Place::Local(file) => Some(whole_file(file).map_err(useless)?),
+        Place::Local(_) => {
+            let beside = Beside::default();
+            let storages = Storages::new(request, &beside, process);
+            let checking = storages.local_backup(&args.from, Path::new(""), printer);
+            run_async(false, checking)
+                .map_err(useless)?
+                .description
+                .take()
+        }
         Place::Claim(_) | Place::Bucket { .. } | Place::Snapshot(_) => None,
     };
     let (file, backup, made) = match local {
@@ -172,7 +173,7 @@ fn replacement(
         _ => {
             // Where there is room for what is replaced.
             let dump = save_to.with_file_name(beside("dump").file_name().unwrap_or_default());
-            let backup = dumped(request, args, &dump, process, printer)?;
+            let (dump, backup) = dumped(request, args, &dump, process, printer)?;
             (dump.clone(), backup, Some(dump))
         }
     };
@@ -193,7 +194,7 @@ fn dumped(
     to: &Path,
     process: &Process,
     printer: &mut Printer,
-) -> Result<Backup, Failure> {
+) -> Result<(PathBuf, Backup), Failure> {
     if args.whole.write.dry_run != DryRun::None {
         let failure = Failure::new(
             Kind::Usage,
@@ -223,23 +224,17 @@ fn dumped(
             timeout,
             ..Beside::default()
         };
-        if let (Place::Claim(on), None) = (&args.from, args.to_time)
-            && let Some(backup) = fetched(&site, on, to, &beside, printer).await?
-        {
-            return Ok(backup);
-        }
-        if let (Place::Bucket { bucket, key }, None) = (&args.from, args.to_time) {
-            let objects = ObjectStore::new(bucket, &process.env)?;
-            if objects
-                .backup(key)
-                .await
-                .map_err(|why| failed(&why))?
-                .is_loadable()
-            {
-                return fetch(&objects, &args.from, key, Some(to), process, printer).await;
+        let storages = site.storages(&beside);
+        if args.to_time.is_none() {
+            let backup = storages.describe(&args.from).await?;
+            if backup.is_loadable() {
+                let folder = to.with_file_name("");
+                let mut copy = storages.local_backup(&args.from, &folder, printer).await?;
+                copy.keep();
+                return Ok((copy.path.clone(), backup));
             }
         }
-        let near = Near::get(&args.from, process, printer).await?;
+        let near = Near::get(&args.from, &storages, printer).await?;
         Extraction {
             near: &near,
             to,
@@ -248,35 +243,6 @@ fn dumped(
         }
         .run(&site, &beside, request.pod_timeout, printer)
         .await
+        .map(|backup| (to.to_owned(), backup))
     })
-}
-
-/// A dump on a PVC is only copied. `None`: it cannot be loaded as it is.
-async fn fetched(
-    site: &Site<'_>,
-    on: &OnClaim,
-    to: &Path,
-    beside: &Beside,
-    printer: &mut Printer,
-) -> Result<Option<Backup>, Failure> {
-    let file = file_of(on)?;
-    let helper = site.store(&on.claim, false);
-    site.beside(helper, beside, |pod| async {
-        let store = Store::new(&site.api, pod).map_err(|why| failed(&why))?;
-        let backup = store.backup(file).await.map_err(|why| failed(&why))?;
-        if !backup.is_loadable() {
-            return Ok(None);
-        }
-        printer.progress(&format!("copying {on} to {}", to.display()));
-        store
-            .fetch(
-                file,
-                to,
-                printer.transfer(ExpectedSize::About(backup.dump.size_bytes)),
-            )
-            .await
-            .map(Some)
-            .map_err(|why| failed(&why))
-    })
-    .await
 }

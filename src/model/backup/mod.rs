@@ -253,15 +253,7 @@ impl Stored {
         let method = method_by_name(&name).ok_or_else(|| {
             format!("{name} has no readable description {name}.json, and its name is not that of a dump (.sql) or a physical backup (.xb)")
         })?;
-        Ok(Backup::new(
-            method,
-            modified,
-            Dump {
-                compression: None,
-                size_bytes,
-                sha256: None,
-            },
-        ))
+        Ok(Backup::foreign(method, modified, size_bytes))
     }
 }
 
@@ -347,6 +339,17 @@ impl Backup {
             dump,
             left_out: Vec::new(),
         }
+    }
+
+    /// A backup of another program, which has no description.
+    #[must_use]
+    pub fn foreign(method: Method, modified: Timestamp, size_bytes: u64) -> Self {
+        let dump = Dump {
+            compression: None,
+            size_bytes,
+            sha256: None,
+        };
+        Self::new(method, modified, dump)
     }
 
     /// The same for a journal, whose size is limited: a server may have thousands of databases.

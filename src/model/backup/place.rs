@@ -1,23 +1,47 @@
 //! Where a backup is stored.
 
+use std::borrow::Cow;
 use std::ffi::OsString;
 use std::fmt;
 use std::path::PathBuf;
 
 use crate::model::operator::BackupKind;
 
-/// A local file or folder, a PVC, a bucket, or a VolumeSnapshot.
+/// A file or a folder on this machine, on a PVC or in a bucket; or a VolumeSnapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     Local(PathBuf),
     Claim(OnClaim),
-    /// `s3://BUCKET/KEY`. Of a listing, the key may be the beginning of keys, or empty.
+    /// `s3://BUCKET/KEY`, or the same with `gs://` or `az://`. Of a listing, the key may be the
+    /// beginning of keys, or empty.
     Bucket {
-        bucket: String,
+        bucket: Bucket,
         key: String,
     },
     /// `volumesnapshot/NAME`. Empty: all of a namespace, or a new name.
     Snapshot(String),
+}
+
+/// `pvc/NAME` or `pvc/NAME/PATH`, in the namespace of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OnClaim {
+    pub claim: String,
+    /// It ends with `/` if it is known to be a folder.
+    pub file: Option<String>,
+}
+
+/// A bucket, or a container of Azure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Bucket {
+    pub provider: Provider,
+    pub name: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Provider {
+    S3,
+    Gcs,
+    Azure,
 }
 
 /// Where `backup create` stores a backup.
@@ -28,95 +52,172 @@ pub enum Destination {
     Object(BackupKind, String),
 }
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PlaceError {
+    #[error("write {}://BUCKET/KEY, with another extension than .json", .0.scheme())]
+    Bucket(Provider),
+    #[error("{0}:// is not supported: use s3://, gs:// or az://")]
+    Scheme(String),
+    #[error("`{0}` is not a valid name of a VolumeSnapshot")]
+    SnapshotName(String),
+    #[error("`{0}` is not a valid name of a PVC; a local file in a folder `pvc` is ./pvc/…")]
+    ClaimName(String),
+    #[error(
+        "`{0}` cannot be the path of a backup on a PVC: no part may begin with `.` or `-`, and the \
+         extensions .json and .part are reserved"
+    )]
+    ClaimPath(String),
+    #[error("`{name}` is not a valid name of an object; a local file in such a folder is ./{text}")]
+    ObjectName { name: String, text: String },
+}
+
+impl Provider {
+    const ALL: [Self; 3] = [Self::S3, Self::Gcs, Self::Azure];
+
+    #[must_use]
+    pub const fn scheme(self) -> &'static str {
+        match self {
+            Self::S3 => "s3",
+            Self::Gcs => "gs",
+            Self::Azure => "az",
+        }
+    }
+}
+
 impl Destination {
     /// # Errors
     /// As [`Place::parse`].
-    pub fn parse(text: OsString) -> Result<Self, String> {
-        let named = text.to_str().and_then(|text| text.split_once('/'));
-        let kind = match named {
-            Some(("backup", _)) => BackupKind::Logical,
-            Some(("physicalbackup", _)) => BackupKind::Physical,
+    pub fn parse(text: OsString) -> Result<Self, PlaceError> {
+        let (kind, name) = match text.to_str().and_then(|text| text.split_once('/')) {
+            Some(("backup", name)) => (BackupKind::Logical, name),
+            Some(("physicalbackup", name)) => (BackupKind::Physical, name),
             _ => return Place::parse(text).map(Self::Place),
         };
-        let name = named.map(|(_, name)| name).unwrap_or_default();
-        if !is_name(name) {
-            return Err(format!(
-                "`{name}` is no name of an object; a local file in such a folder is ./{}",
-                text.to_string_lossy()
-            ));
+        if !is_object_name(name) {
+            return Err(PlaceError::ObjectName {
+                name: name.to_owned(),
+                text: text.to_string_lossy().into_owned(),
+            });
         }
         Ok(Self::Object(kind, name.to_owned()))
     }
 }
 
-/// Whether an object can have this name.
-fn is_name(name: &str) -> bool {
-    !name.is_empty()
-        && name
-            .bytes()
-            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte))
-}
-
-/// `pvc/NAME` or `pvc/NAME/FILE`, in the namespace of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OnClaim {
-    pub claim: String,
-    pub file: Option<String>,
-}
-
 impl Place {
     /// # Errors
-    /// It begins with `pvc/`, `s3://` or `volumesnapshot/` and is no such place; as one sentence.
-    pub fn parse(text: OsString) -> Result<Self, String> {
-        if let Some(named) = text.to_str().and_then(|text| text.strip_prefix("s3://")) {
-            let (bucket, key) = named.split_once('/').unwrap_or((named, ""));
-            if bucket.is_empty() || key.ends_with(".json") {
-                return Err("write s3://BUCKET/KEY, with another extension than .json".to_owned());
-            }
-            return Ok(Self::Bucket {
-                bucket: bucket.to_owned(),
-                key: key.to_owned(),
-            });
-        }
-        if let Some(name) = text
-            .to_str()
-            .and_then(|text| text.strip_prefix("volumesnapshot/"))
-        {
-            if !name.is_empty() && !is_name(name) {
-                return Err(format!("`{name}` is no name of a VolumeSnapshot"));
-            }
-            return Ok(Self::Snapshot(name.to_owned()));
-        }
-        let Some(named) = text.to_str().and_then(|text| text.strip_prefix("pvc/")) else {
+    /// It begins with `pvc/`, `volumesnapshot/` or the scheme of a URL, and is no such place.
+    pub fn parse(text: OsString) -> Result<Self, PlaceError> {
+        let Some((first, rest)) = text.to_str().and_then(|text| text.split_once('/')) else {
             return Ok(Self::Local(text.into()));
         };
-        let (claim, file) = named
-            .split_once('/')
-            .map_or((named, None), |(claim, file)| (claim, Some(file)));
-        if !is_name(claim) {
-            return Err(format!(
-                "`{claim}` is no name of a PVC; a local file in a folder `pvc` is ./pvc/…"
-            ));
+        match (first, first.strip_suffix(':').zip(rest.strip_prefix('/'))) {
+            ("pvc", _) => OnClaim::parse(rest).map(Self::Claim),
+            ("volumesnapshot", _) if rest.is_empty() || is_object_name(rest) => {
+                Ok(Self::Snapshot(rest.to_owned()))
+            }
+            ("volumesnapshot", _) => Err(PlaceError::SnapshotName(rest.to_owned())),
+            // A single letter is a drive of Windows.
+            (_, Some((scheme, rest))) if scheme.len() > 1 => Self::parse_url(scheme, rest),
+            _ => Ok(Self::Local(text.into())),
         }
-        let is_file = |file: &str| {
-            let is_own = [".json", ".part"]
-                .iter()
-                .any(|extension| file.ends_with(extension));
-            !file.is_empty()
-                && !file.starts_with(['.', '-'])
-                && !file.contains(['/', '\n', '\0'])
-                && !is_own
-        };
-        if let Some(file) = file.filter(|file| !is_file(file)) {
-            return Err(format!(
-                "`{file}` cannot be the name of a backup: write pvc/NAME/FILE, without folders and the extensions .json and .part"
-            ));
-        }
-        Ok(Self::Claim(OnClaim {
-            claim: claim.to_owned(),
-            file: file.map(str::to_owned),
-        }))
     }
+
+    fn parse_url(scheme: &str, rest: &str) -> Result<Self, PlaceError> {
+        let provider = Provider::ALL.into_iter().find(|it| it.scheme() == scheme);
+        let provider = provider.ok_or_else(|| PlaceError::Scheme(scheme.to_owned()))?;
+
+        let (name, key) = rest.split_once('/').unwrap_or((rest, ""));
+        let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-._:$".contains(letter);
+        if name.is_empty() || !name.chars().all(is_allowed) || key.ends_with(".json") {
+            return Err(PlaceError::Bucket(provider));
+        }
+        let name = name.to_owned();
+        Ok(Self::Bucket {
+            bucket: Bucket { provider, name },
+            key: key.to_owned(),
+        })
+    }
+
+    /// Its path within its storage.
+    #[must_use]
+    pub fn path(&self) -> Cow<'_, str> {
+        match self {
+            Self::Local(path) => path.to_string_lossy(),
+            Self::Claim(on) => on.file.as_deref().unwrap_or("").into(),
+            Self::Bucket { key: path, .. } | Self::Snapshot(path) => path.into(),
+        }
+    }
+
+    /// Another path within the same storage.
+    #[must_use]
+    pub fn with_path(&self, path: &str) -> Self {
+        let path = path.to_owned();
+        match self {
+            Self::Local(_) => Self::Local(path.into()),
+            Self::Claim(on) => Self::Claim(OnClaim {
+                claim: on.claim.clone(),
+                file: Some(path).filter(|path| !path.is_empty()),
+            }),
+            Self::Bucket { bucket, .. } => Self::Bucket {
+                bucket: bucket.clone(),
+                key: path,
+            },
+            Self::Snapshot(_) => Self::Snapshot(path),
+        }
+    }
+
+    /// The file `name` in this folder.
+    #[must_use]
+    pub fn join(&self, name: &str) -> Self {
+        match (self, self.path().trim_end_matches('/')) {
+            (Self::Local(folder), _) => Self::Local(folder.join(name)),
+            (Self::Snapshot(_), _) | (_, "") => self.with_path(name),
+            (_, folder) => self.with_path(&format!("{folder}/{name}")),
+        }
+    }
+
+    /// Whether its text shows that it is no single backup.
+    #[must_use]
+    pub fn is_folder(&self) -> bool {
+        let path = self.path();
+        path.is_empty() || path.ends_with('/')
+    }
+
+    /// The last part of its path, as a name that every file system accepts.
+    #[must_use]
+    pub fn local_name(&self) -> String {
+        let path = self.path();
+        let name = path.rsplit('/').find(|part| !part.is_empty());
+        let is_reserved = |letter: char| letter.is_control() || r#"<>:"\|?*"#.contains(letter);
+        name.unwrap_or("backup").replace(is_reserved, "-")
+    }
+}
+
+impl OnClaim {
+    fn parse(text: &str) -> Result<Self, PlaceError> {
+        let (claim, path) = text.split_once('/').unwrap_or((text, ""));
+        if !is_object_name(claim) {
+            return Err(PlaceError::ClaimName(claim.to_owned()));
+        }
+
+        let is_part = |part: &str| {
+            !part.is_empty() && !part.starts_with(['.', '-']) && !part.contains(['\n', '\0'])
+        };
+        let is_reserved = path.ends_with(".json") || path.ends_with(".part");
+        if is_reserved || !path.split_terminator('/').all(is_part) {
+            return Err(PlaceError::ClaimPath(path.to_owned()));
+        }
+        Ok(Self {
+            claim: claim.to_owned(),
+            file: Some(path.to_owned()).filter(|path| !path.is_empty()),
+        })
+    }
+}
+
+/// Whether a Kubernetes object can have this name.
+fn is_object_name(name: &str) -> bool {
+    let is_allowed = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '-' | '.');
+    !name.is_empty() && name.chars().all(is_allowed)
 }
 
 impl fmt::Display for Place {
@@ -124,9 +225,15 @@ impl fmt::Display for Place {
         match self {
             Self::Local(path) => write!(f, "{}", path.display()),
             Self::Claim(place) => place.fmt(f),
-            Self::Bucket { bucket, key } => write!(f, "s3://{bucket}/{key}"),
+            Self::Bucket { bucket, key } => write!(f, "{bucket}/{key}"),
             Self::Snapshot(name) => write!(f, "volumesnapshot/{name}"),
         }
+    }
+}
+
+impl fmt::Display for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}://{}", self.provider.scheme(), self.name)
     }
 }
 
@@ -143,6 +250,10 @@ impl fmt::Display for OnClaim {
 mod tests {
     use super::*;
 
+    fn place(text: &str) -> Place {
+        Place::parse(text.into()).unwrap()
+    }
+
     #[test]
     fn an_object_of_the_operator_is_no_path() {
         let parse = |text: &str| Destination::parse(text.into());
@@ -157,31 +268,56 @@ mod tests {
             parse("./backup/db"),
             Ok(Destination::Place(Place::Local("./backup/db".into())))
         );
-        assert!(parse("backup/db.sql/x").is_err());
     }
 
     #[test]
-    fn a_place_is_a_path_or_a_pvc() {
-        let parse = |text: &str| {
-            Place::parse(text.into())
-                .map(|place| (matches!(place, Place::Claim(_)), place.to_string()))
-        };
-        for text in ["db.sql", "./pvc/db.sql", "pvc", "/pvc/backups/x"] {
-            assert_eq!(parse(text), Ok((false, text.to_owned())));
+    fn a_place_is_shown_as_it_was_written() {
+        for text in ["db.sql", "./pvc/db.sql", "pvc", "/pvc/backups/x", "c://x"] {
+            assert_eq!(place(text), Place::Local(text.into()));
         }
-        for text in ["pvc/backups", "pvc/backups/shop 1.sql"] {
-            assert_eq!(parse(text), Ok((true, text.to_owned())));
+        for text in [
+            "pvc/backups",
+            "pvc/backups/shop 1.sql",
+            "pvc/backups/a/b",
+            "pvc/backups/a/",
+            "s3://a.b/c/",
+            "gs://a/b",
+            "az://a/b",
+        ] {
+            assert!(!matches!(place(text), Place::Local(_)), "{text}");
+            assert_eq!(place(text).to_string(), text);
         }
+    }
+
+    #[test]
+    fn a_path_cannot_leave_its_volume_or_replace_a_description() {
         for text in [
             "pvc/",
             "pvc/Backups",
-            "pvc/backups/",
-            "pvc/backups/a/b",
+            "pvc/backups//x",
             "pvc/backups/../x",
+            "pvc/backups/a/../../x",
             "pvc/b/x.json",
             "pvc/b/-rf",
+            "s3://",
+            "s3://a@b/c",
+            "gs://a/b.json",
+            "ftp://a/b",
         ] {
-            assert!(parse(text).is_err(), "{text}");
+            assert!(Place::parse(text.into()).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn files_are_named_within_folders() {
+        for folder in ["pvc/b", "pvc/b/a", "s3://b/a", "s3://b"] {
+            let file = format!("{folder}/x");
+            assert_eq!(place(folder).join("x").to_string(), file);
+            assert_eq!(place(&format!("{folder}/")).join("x").to_string(), file);
+        }
+        assert_eq!(
+            place("s3://b/a/backup.2026-12-24T03:00:00Z.sql").local_name(),
+            "backup.2026-12-24T03-00-00Z.sql"
+        );
     }
 }

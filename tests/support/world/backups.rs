@@ -71,6 +71,20 @@ impl Shared {
                 Some(text) => self.take_backup(&file, text),
                 None => Err("the backup did not arrive"),
             },
+            "publish" => {
+                let files = &mut self.lock().backups.files;
+                let (text, _) = files.remove(&format!("{file}.part")).expect("a part");
+                match file.strip_suffix(".json").and_then(|name| files.get_mut(name)) {
+                    Some((_, description)) => *description = Some(text),
+                    None => drop(files.insert(file, (text, None))),
+                }
+                Ok(String::new())
+            }
+            "delete_file" | "delete_folder" => {
+                let folder = format!("{file}/");
+                self.lock().backups.files.retain(|name, _| *name != file && !name.starts_with(&folder));
+                Ok(String::new())
+            }
             "keep" if job.ends_with("-store") => Ok(String::new()),
             "keep" => {
                 let size: usize = setting(&script, "size").parse().unwrap();
@@ -103,12 +117,17 @@ impl Shared {
                 Ok(String::new())
             }
             "list" => {
-                let listed = |(name, (text, description)): (&String, &(String, Option<String>))| {
+                let under = setting(&script, "under");
+                let listed = |(path, (text, description)): (&String, &(String, Option<String>))| {
+                    let name = match path.rsplit_once('/').unwrap_or(("", path)) {
+                        _ if *path == file => path.as_str(),
+                        (folder, name) if file.is_empty() && folder == under.trim_end_matches('/') => name,
+                        _ => return None,
+                    };
                     let description = description.as_deref().unwrap_or_default();
-                    format!("kubectl-mariadb: file {} 1767326400 {name}\n{description}\n", text.len())
+                    Some(format!("kubectl-mariadb: file {} 1767326400 {name}\n{description}\n", text.len()))
                 };
-                let is_wanted = |(name, _): &(&String, &(String, Option<String>))| file.is_empty() || **name == file;
-                Ok(self.peek().backups.files.iter().filter(is_wanted).map(listed).collect())
+                Ok(self.peek().backups.files.iter().filter_map(listed).collect())
             }
             "sum" => {
                 let text = self.peek().backups.files[&file].0.clone();

@@ -1,14 +1,17 @@
 //! Backups as VolumeSnapshots. The description is an annotation, which only a complete snapshot gets.
 
 use std::cell::RefCell;
+use std::io::Write;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::api::Api;
 use crate::api::sql::connection::Connection;
 use crate::api::writes::{Denied, Resource, create, delete, merge, read, read_all};
+use crate::carry_out::backup::{Order, Sent, second};
 use crate::carry_out::in_pod;
 use crate::model::backup::{Backup, Dump, Method, Stored, readable};
 use crate::model::fact::Why;
@@ -16,13 +19,18 @@ use crate::model::position::Position;
 use crate::model::quantity::Quantity;
 use crate::model::undertaking::JOURNAL_LABEL;
 
-use super::{Order, Sent, second};
+use super::{Checksum, FileWriter, Storage, StorageError};
 
 const DESCRIPTION: &str = "kubectl-mariadb/backup";
 /// Annotations are limited to 256 KiB in all.
 const LONGEST: usize = 200_000;
 /// How long commits may be blocked until the storage has taken the snapshot.
 const BLOCKS: Duration = Duration::from_secs(60);
+/// The snapshot controller retries after an error, and then clears it. While commits are blocked,
+/// an error ends the backup after this time.
+const ERROR_LIMIT_WHILE_LOCKED: Duration = Duration::from_secs(10);
+/// The same once the snapshot is taken. The controller pauses up to 5 minutes between attempts.
+const ERROR_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// The lock ends with the session, and the server ends the session of a client that has vanished.
 const SESSION: &str = "SET SESSION lock_wait_timeout = 10, wait_timeout = 20";
 /// Without the flush, only the binary log would show that the last transactions were committed.
@@ -81,7 +89,13 @@ impl<'a> NewSnapshot<'a> {
             let backup = lock(order, &mut connection).await?;
             sync().await?;
             self.open.replace(self.create(claim, false).await?);
-            while self.read().await?["status"]["creationTime"].is_null() {
+            let mut errors = ErrorWatch::new(ERROR_LIMIT_WHILE_LOCKED);
+            loop {
+                let object = self.read().await?;
+                if !object["status"]["creationTime"].is_null() {
+                    break;
+                }
+                errors.observe(reported_error(&object))?;
                 connection.tell(SESSION).await?;
                 sleep(self.check.min(Duration::from_millis(100))).await;
             }
@@ -102,7 +116,7 @@ impl<'a> NewSnapshot<'a> {
             "the snapshot is taken, and {} commits again; waiting until it is ready to use",
             order.pod.name
         ));
-        self.complete(backup).await
+        self.complete(backup, told).await
     }
 
     /// Returns its uid.
@@ -127,29 +141,32 @@ impl<'a> NewSnapshot<'a> {
         Ok(made["metadata"]["uid"].as_str().map(str::to_owned))
     }
 
-    async fn read(&self) -> Result<Value, Why> {
-        let object = read(
-            self.api,
-            Resource::VolumeSnapshots,
-            self.api.namespace(),
-            self.name,
-        )
-        .await?;
-        match object["status"]["error"]["message"].as_str() {
-            // The snapshot controller also reports its own conflicts, after which it tries again.
-            Some(why) if !why.contains("the object has been modified") => {
-                Err(Why::Failed(why.to_owned()))
+    async fn read(&self) -> Result<Value, Denied> {
+        let namespace = self.api.namespace();
+        read(self.api, Resource::VolumeSnapshots, namespace, self.name).await
+    }
+
+    async fn wait_until_ready(&self, mut report: impl FnMut(&str)) -> Result<Value, Why> {
+        let mut errors = ErrorWatch::new(ERROR_LIMIT);
+        loop {
+            let error = match self.read().await {
+                Ok(object) if object["status"]["readyToUse"] == true => return Ok(object),
+                Ok(object) => reported_error(&object),
+                Err(Denied::Lost(error) | Denied::Busy(error)) => Some(error),
+                Err(denied) => return Err(denied.into()),
+            };
+            if let Some(error) = error.as_ref().filter(|_| errors.since.is_none()) {
+                report(&format!(
+                    "still waiting, because this error may pass: {error}"
+                ));
             }
-            _ => Ok(object),
+            errors.observe(error)?;
+            sleep(self.check).await;
         }
     }
 
-    async fn complete(&self, mut backup: Backup) -> Result<Backup, Why> {
-        let mut object = self.read().await?;
-        while object["status"]["readyToUse"] != true {
-            sleep(self.check).await;
-            object = self.read().await?;
-        }
+    async fn complete(&self, mut backup: Backup, report: impl FnMut(&str)) -> Result<Backup, Why> {
+        let object = self.wait_until_ready(report).await?;
         backup.dump.size_bytes = size(&object);
         let text = Some(json!(backup).to_string()).filter(|text| text.len() <= LONGEST);
         let text = text.unwrap_or_else(|| json!(backup.without_databases()).to_string());
@@ -180,6 +197,41 @@ impl<'a> NewSnapshot<'a> {
             .await;
         }
     }
+}
+
+/// Tells an error that passes from one that stays.
+struct ErrorWatch {
+    limit: Duration,
+    since: Option<Instant>,
+}
+
+impl ErrorWatch {
+    const fn new(limit: Duration) -> Self {
+        Self { limit, since: None }
+    }
+
+    /// Fails once there has been an error at every check for longer than the limit.
+    fn observe(&mut self, error: Option<String>) -> Result<(), Why> {
+        let Some(error) = error else {
+            self.since = None;
+            return Ok(());
+        };
+        let since = self.since.get_or_insert_with(Instant::now);
+        // No retry brings a missing class.
+        let lacks_class = ["snapshot class", "snapshotclass"]
+            .iter()
+            .any(|words| error.to_lowercase().contains(words));
+        if lacks_class || since.elapsed() > self.limit {
+            return Err(Why::Failed(error));
+        }
+        Ok(())
+    }
+}
+
+/// The snapshot controller also reports its own conflicts, which are no errors of the storage.
+fn reported_error(object: &Value) -> Option<String> {
+    let message = object["status"]["error"]["message"].as_str()?;
+    (!message.contains("the object has been modified")).then(|| message.to_owned())
 }
 
 /// Blocks commits, and describes the state at that moment. A Galera member desyncs itself meanwhile, so that the others continue.
@@ -270,58 +322,119 @@ fn stored(object: &Value) -> Option<Stored> {
     })
 }
 
-/// The VolumeSnapshots of the namespace.
-///
-/// # Errors
-/// They cannot be listed.
-pub async fn list(api: &Api) -> Result<Vec<Stored>, Why> {
-    Ok(read_all(api, Resource::VolumeSnapshots, api.namespace())
-        .await
-        .map_err(unserved)?
-        .iter()
-        .filter_map(stored)
-        .collect())
+/// The VolumeSnapshots of a namespace. They have no folders, and cannot be read as files.
+pub struct SnapshotStorage<'a> {
+    api: &'a Api,
 }
 
-/// The description of one, also of another program.
-///
-/// # Errors
-/// There is none, or it is incomplete.
-pub async fn described(api: &Api, name: &str) -> Result<Backup, Why> {
-    let missing = || {
-        Why::Failed(format!(
-            "there is no VolumeSnapshot {name} in namespace {}",
-            api.namespace()
-        ))
-    };
-    let object = read(api, Resource::VolumeSnapshots, api.namespace(), name).await;
-    let object = object.map_err(|denied| {
-        if denied == Denied::Gone {
-            missing()
-        } else {
-            denied.into()
+impl<'a> SnapshotStorage<'a> {
+    #[must_use]
+    pub const fn new(api: &'a Api) -> Self {
+        Self { api }
+    }
+
+    async fn object(&self, name: &str) -> Result<Option<Value>, Why> {
+        match read(
+            self.api,
+            Resource::VolumeSnapshots,
+            self.api.namespace(),
+            name,
+        )
+        .await
+        {
+            Err(Denied::Gone) => Ok(None),
+            object => Ok(Some(object?)),
         }
-    })?;
-    match stored(&object).ok_or_else(missing)? {
-        Stored {
-            backup: Some(backup),
-            ..
-        } => Ok(backup),
-        Stored { is_cut: true, .. } => Err(Why::Failed(format!(
-            "the VolumeSnapshot {name} is incomplete, or not ready to use"
-        ))),
-        Stored {
-            modified,
-            size_bytes,
-            ..
-        } => Ok(Backup::new(
-            Method::Snapshot,
-            modified,
-            Dump {
-                compression: None,
-                size_bytes,
-                sha256: None,
-            },
-        )),
+    }
+}
+
+#[async_trait(?Send)]
+impl Storage for SnapshotStorage<'_> {
+    fn display(&self, name: &str) -> String {
+        format!("volumesnapshot/{name}")
+    }
+
+    /// Those whose names begin with `prefix`.
+    async fn list(&self, prefix: &str) -> Result<Vec<Stored>, StorageError> {
+        let objects = read_all(self.api, Resource::VolumeSnapshots, self.api.namespace());
+        let objects = objects.await.map_err(unserved)?;
+        let snapshots = objects.iter().filter_map(stored);
+        Ok(snapshots.filter(|it| it.name.starts_with(prefix)).collect())
+    }
+
+    async fn find(&self, name: &str) -> Result<Option<Stored>, StorageError> {
+        Ok(self.object(name).await?.as_ref().and_then(stored))
+    }
+
+    /// Also of a snapshot that another program has made.
+    async fn describe(&self, name: &str) -> Result<Backup, StorageError> {
+        let snapshot = self.get(name).await?;
+        if snapshot.is_cut {
+            return Err(StorageError::Unusable(format!(
+                "the VolumeSnapshot {name} is incomplete, or not ready to use"
+            )));
+        }
+        let foreign = || Backup::foreign(Method::Snapshot, snapshot.modified, snapshot.size_bytes);
+        Ok(snapshot.backup.unwrap_or_else(foreign))
+    }
+
+    async fn read(&self, name: &str, _sink: &mut dyn Write) -> Result<Checksum, StorageError> {
+        Err(StorageError::NotAFile(self.display(name)))
+    }
+
+    async fn create<'s>(
+        &'s self,
+        name: &str,
+        _expected_size: u64,
+    ) -> Result<Box<dyn FileWriter + 's>, StorageError> {
+        Err(StorageError::NotAFile(self.display(name)))
+    }
+
+    async fn delete_file(&self, name: &str) -> Result<(), StorageError> {
+        let object = self.object(name).await?;
+        let Some(uid) = object
+            .as_ref()
+            .and_then(|it| it["metadata"]["uid"].as_str())
+        else {
+            return Ok(());
+        };
+        let namespace = self.api.namespace();
+        match delete(
+            self.api,
+            Resource::VolumeSnapshots,
+            namespace,
+            name,
+            uid,
+            false,
+        )
+        .await
+        {
+            Ok(()) | Err(Denied::Gone) => Ok(()),
+            Err(denied) => Err(Why::from(denied).into()),
+        }
+    }
+
+    async fn delete_folder(&self, name: &str) -> Result<(), StorageError> {
+        Err(StorageError::NotAFile(self.display(name)))
+    }
+
+    async fn delete_backup(&self, name: &str) -> Result<(), StorageError> {
+        self.delete_file(name).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_error_that_stays_ends_the_wait() {
+        let throttled = || Some("rpc error: request limit exceeded".to_owned());
+        let mut errors = ErrorWatch::new(ERROR_LIMIT);
+        for error in [throttled(), None, throttled(), throttled()] {
+            assert_eq!(errors.observe(error), Ok(()));
+            sleep(ERROR_LIMIT * 2 / 3).await;
+        }
+        assert!(errors.observe(throttled()).is_err());
     }
 }

@@ -1,0 +1,96 @@
+//! The failures of a storage.
+
+use std::io;
+
+use crate::failure::{Failure, Kind};
+use crate::model::fact::Why;
+
+#[derive(Debug, thiserror::Error)]
+pub enum StorageError {
+    #[error("{0} does not exist")]
+    NotFound(String),
+    #[error("{0} exists already")]
+    Exists(String),
+    /// The backup itself is damaged, incomplete, or no backup at all.
+    #[error("{0}")]
+    Unusable(String),
+    #[error("{name} cannot be read: {source}")]
+    Read { name: String, source: io::Error },
+    #[error("{name} cannot be written: {source}")]
+    Write { name: String, source: io::Error },
+    #[error("{name} cannot be deleted: {source}")]
+    Delete { name: String, source: io::Error },
+    /// The receiver of a file has failed, and not the storage.
+    #[error("the copy cannot be written: {0}")]
+    Sink(#[source] io::Error),
+    /// A helper pod or the API server has failed.
+    #[error("{0}")]
+    Cluster(Why),
+    #[error("the object store says: {0}")]
+    Rejected(String),
+    #[error("the object store cannot be reached: {0}")]
+    Unreachable(String),
+    /// The address or the credentials of an object store are missing or unusable.
+    #[error("{problem}")]
+    Settings { problem: String, hint: String },
+    #[error("{0} is a VolumeSnapshot, and cannot be read or written as a file")]
+    NotAFile(String),
+}
+
+impl StorageError {
+    pub(super) fn settings(problem: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self::Settings {
+            problem: problem.into(),
+            hint: hint.into(),
+        }
+    }
+
+    fn hint(&self) -> Option<&str> {
+        match self {
+            Self::Settings { hint, .. } => Some(hint),
+            Self::NotFound(_) => Some("`backup list` shows the backups in a folder"),
+            Self::Exists(_) => Some("name a file that does not exist"),
+            Self::Unusable(_) => {
+                Some("if this repeats, do not rely on this backup: make a new one")
+            }
+            Self::Unreachable(cause) if cause.contains("UnknownIssuer") => {
+                Some("for a private CA, set SSL_CERT_FILE to a PEM file with its certificate")
+            }
+            Self::Rejected(message) if message.to_lowercase().contains("checksum") => Some(
+                "for a store without checksums, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required",
+            ),
+            _ => None,
+        }
+    }
+}
+
+impl From<Why> for StorageError {
+    fn from(why: Why) -> Self {
+        Self::Cluster(why)
+    }
+}
+
+impl From<StorageError> for Why {
+    fn from(error: StorageError) -> Self {
+        match error {
+            StorageError::Cluster(why) => why,
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+impl From<StorageError> for Failure {
+    fn from(error: StorageError) -> Self {
+        let kind = match &error {
+            StorageError::NotFound(_) => Kind::NotFound,
+            StorageError::Cluster(Why::Forbidden(_)) => Kind::Forbidden,
+            StorageError::Settings { .. } | StorageError::NotAFile(_) => Kind::Usage,
+            _ => Kind::Other,
+        };
+        Self {
+            kind,
+            message: error.to_string(),
+            hint: error.hint().map(str::to_owned),
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! AWS credentials that a program prints. It is run again before they expire.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::process::{ExitStatus, Stdio};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use jiff::{SignedDuration, Timestamp};
+use object_store::CredentialProvider;
+use object_store::aws::AwsCredential;
+use serde::Deserialize;
+use tokio::process::Command;
+use tokio::sync::Mutex;
+
+use super::Environment;
+
+/// Credentials are renewed this long before their end, so that they outlast a request.
+const RENEWAL_MARGIN: SignedDuration = SignedDuration::from_mins(5);
+
+/// No variant contains the output or the arguments of the program: they may be secret.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CredentialProcessError {
+    #[error("the program for the AWS credentials, {0}, cannot be started: {1}")]
+    Start(String, std::io::ErrorKind),
+    #[error("the program for the AWS credentials has failed ({0})")]
+    Failed(ExitStatus),
+    #[error(
+        "the program for the AWS credentials has not printed AccessKeyId and SecretAccessKey in JSON"
+    )]
+    Output,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct PrintedCredential {
+    access_key_id: String,
+    secret_access_key: String,
+    session_token: Option<String>,
+    expiration: Option<Timestamp>,
+}
+
+pub(super) struct CredentialProcess {
+    /// The program and its arguments.
+    command: Vec<String>,
+    variables: BTreeMap<String, String>,
+    /// With the time of their expiry.
+    cached: Mutex<Option<(Arc<AwsCredential>, Option<Timestamp>)>>,
+}
+
+impl CredentialProcess {
+    pub(super) fn new(command: Vec<String>, environment: &Environment) -> Self {
+        let mut variables = environment.variables.clone();
+        if !environment.allows_metadata() {
+            variables.insert("AWS_EC2_METADATA_DISABLED".to_owned(), "true".to_owned());
+        }
+        Self {
+            command,
+            variables,
+            cached: Mutex::default(),
+        }
+    }
+
+    async fn run(&self) -> Result<PrintedCredential, CredentialProcessError> {
+        let program = &self.command[0];
+        // The program may ask for a one-time password.
+        let child = Command::new(program)
+            .args(&self.command[1..])
+            .envs(&self.variables)
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn();
+        let output = async { child?.wait_with_output().await }
+            .await
+            .map_err(|error| CredentialProcessError::Start(program.clone(), error.kind()))?;
+
+        if !output.status.success() {
+            return Err(CredentialProcessError::Failed(output.status));
+        }
+        serde_json::from_slice(&output.stdout).map_err(|_| CredentialProcessError::Output)
+    }
+}
+
+impl fmt::Debug for CredentialProcess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CredentialProcess").finish_non_exhaustive()
+    }
+}
+
+#[async_trait]
+impl CredentialProvider for CredentialProcess {
+    type Credential = AwsCredential;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
+        let mut cached = self.cached.lock().await;
+        if let Some((credential, expiry)) = &*cached
+            && expiry.is_none_or(|expiry| Timestamp::now() + RENEWAL_MARGIN < expiry)
+        {
+            return Ok(Arc::clone(credential));
+        }
+
+        let printed = self
+            .run()
+            .await
+            .map_err(|error| object_store::Error::Generic {
+                store: "S3",
+                source: Box::new(error),
+            })?;
+        let credential = Arc::new(AwsCredential {
+            key_id: printed.access_key_id,
+            secret_key: printed.secret_access_key,
+            token: printed.session_token,
+        });
+        *cached = Some((Arc::clone(&credential), printed.expiration));
+        Ok(credential)
+    }
+}

@@ -1,0 +1,119 @@
+//! The HTTP client of all object stores: with the proxy rules of kubectl, and private CAs.
+
+use std::error::Error;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+};
+use object_store::{BackoffConfig, ClientOptions, RetryConfig};
+use reqwest::{Certificate, Proxy, Url};
+
+use crate::api::proxy;
+use crate::carry_out::backup::storage::StorageError;
+
+use super::Environment;
+use super::environment::unreadable_file;
+
+const CONNECT_LIMIT: Duration = Duration::from_secs(10);
+/// It includes the upload of one part.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(300);
+
+/// The pauses add up to less than a minute: after that, the server ends a dump that is not read.
+pub(super) const RETRIES: RetryConfig = RetryConfig {
+    backoff: BackoffConfig {
+        init_backoff: Duration::from_millis(500),
+        max_backoff: Duration::from_secs(8),
+        base: 3.0,
+    },
+    max_retries: 6,
+    retry_timeout: Duration::from_secs(600),
+};
+
+#[derive(Clone, Debug)]
+pub(super) struct Transport(pub reqwest::Client);
+
+impl Transport {
+    /// `ca_file`: certificates that are trusted in addition to those of the system and `SSL_CERT_FILE`.
+    pub(super) fn new(
+        environment: &Environment,
+        ca_file: Option<&str>,
+    ) -> Result<Self, StorageError> {
+        // It fails only if a provider is installed already.
+        #[allow(deprecated, reason = "kube uses ring, too")]
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let unusable = |error: reqwest::Error| {
+            let cause = innermost(&error);
+            StorageError::settings(
+                format!("no client for the object store can be set up: {cause}"),
+                "check the certificates of its CA",
+            )
+        };
+
+        let mut certificates = Vec::new();
+        for file in ca_file.into_iter().chain(environment.get("SSL_CERT_FILE")) {
+            certificates.extend(read_certificates(Path::new(file))?);
+        }
+        if let Some(pem) = &environment.ca_bundle {
+            certificates.extend(Certificate::from_pem_bundle(pem).map_err(unusable)?);
+        }
+
+        let variables = environment.variables.clone();
+        let proxy = Proxy::custom(move |url: &Url| {
+            // Metadata addresses exist only on this machine's own link.
+            if url.host_str().is_some_and(is_metadata_host) {
+                return None;
+            }
+            let proxy = proxy::choose(&url.as_str().parse().ok()?, None, &variables).ok()??;
+            Some(proxy.to_string().replacen("socks5://", "socks5h://", 1))
+        });
+        let client = reqwest::Client::builder()
+            .user_agent(concat!("kubectl-mariadb/", env!("CARGO_PKG_VERSION")))
+            .proxy(proxy)
+            .tls_certs_merge(certificates)
+            .connect_timeout(CONNECT_LIMIT)
+            .read_timeout(RESPONSE_LIMIT)
+            .http1_only()
+            .build();
+        client.map(Self).map_err(unusable)
+    }
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl HttpService for Transport {
+    /// A rejected certificate gets a kind of error that is not retried.
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        self.0.call(request).await.map_err(|error| {
+            if innermost(&error).contains("certificate") {
+                HttpError::new(HttpErrorKind::Unknown, error)
+            } else {
+                error
+            }
+        })
+    }
+}
+
+fn is_metadata_host(host: &str) -> bool {
+    host.starts_with("169.254.") || host == "metadata.google.internal"
+}
+
+fn innermost(error: &(dyn Error + 'static)) -> String {
+    error.source().map_or_else(|| error.to_string(), innermost)
+}
+
+fn read_certificates(file: &Path) -> Result<Vec<Certificate>, StorageError> {
+    let pem = fs::read(file).map_err(|error| unreadable_file(file, &error))?;
+    Certificate::from_pem_bundle(&pem)
+        .ok()
+        .filter(|certificates| !certificates.is_empty())
+        .ok_or_else(|| unreadable_file(file, &"it contains no certificate in PEM"))
+}
