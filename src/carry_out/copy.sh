@@ -13,8 +13,9 @@ begin_copy() {
   leave_out_foreign_folders
 }
 
-# Sets selection, the option that leaves out foreign folders which mariadb-backup cannot read, or whose name mbstream rejects because it
-# begins with a dot. A name with a dot or a blank cannot be excluded: then all databases are listed instead.
+# Sets selection, the option that leaves out foreign folders which mariadb-backup cannot read, whose name mbstream rejects because it
+# begins with a dot, or that have copies of tablespaces. A name with a dot or a blank cannot be excluded: then all databases are listed
+# instead. Of other foreign folders, mariadb-backup copies only the files of tables, and no restore uses them.
 leave_out_foreign_folders() {
   excluded='' selection='' left_out=''
   for folder in "$copied_datadir"/* "$copied_datadir"/.[!.]*; do
@@ -22,15 +23,29 @@ leave_out_foreign_folders() {
     name=${folder##*/}
     case $name in
       lost+found|.*) ;;
-      *) $as test -r "$folder" && continue
-        left_out="${left_out}kubectl-mariadb: left out the folder $name, which cannot be read
-" ;;
+      *) if $as test -r "$folder"; then
+          any_exists "$folder"/* && ! any_exists "$folder"/*.index "$folder"/ibdata* "$folder"/ib_logfile* "$folder"/undo[0-9]* "$folder"/aria_log* &&
+            note_left_out "the folder $name, which is not a database"
+          any_exists "$folder"/*.ibd || continue
+        else
+          note_left_out "the folder $name, which cannot be read"
+        fi ;;
     esac
     case $name in *[!A-Za-z0-9_+-]*) selection=--databases-file=$work/databases ;; *) excluded="$excluded $name" ;; esac
   done
   if [ -n "$selection" ]; then print_database_folders >"$work/databases"
   elif [ -n "$excluded" ]; then selection=--databases-exclude=${excluded# }
   fi
+}
+
+any_exists() {
+  for path; do [ ! -e "$path" ] || return 0; done
+  return 1
+}
+
+note_left_out() {
+  left_out="${left_out}kubectl-mariadb: left out $1
+"
 }
 
 print_database_folders() {

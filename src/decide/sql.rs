@@ -321,7 +321,7 @@ fn writers(seen: &Snapshot) -> impl Iterator<Item = Ordinal> {
 }
 
 /// Members that serve clients.
-pub(super) fn synced(seen: &Snapshot) -> Vec<Ordinal> {
+pub fn synced(seen: &Snapshot) -> Vec<Ordinal> {
     let is_synced = |ordinal: &Ordinal| {
         let server = seen.members[ordinal].server.known().ok();
         server

@@ -51,6 +51,9 @@ pub struct StoredBackup {
     /// How long `backup verify --level prepare` took.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prepared_seconds: Option<u64>,
+    /// The users (`app@%`) and roles of a logical backup.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accounts: Vec<String>,
     /// What it does not contain, and why.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
@@ -98,6 +101,7 @@ impl StoredBackup {
             restored: None,
             prepared_seconds: None,
             galera_position: backup.galera_position.map(|position| position.to_string()),
+            accounts: backup.accounts.clone(),
             left_out: backup.left_out.clone(),
             namespace: origin.map(|origin| origin.namespace.clone()),
             name: origin.map(|origin| origin.name.clone()),
@@ -412,6 +416,7 @@ impl Screen for StoredBackup {
                     .as_ref()
                     .map(|position| format!("at least {position}")),
             ),
+            ("accounts", Label::Plain, listed(&self.accounts, ", ")),
             ("left out", Label::Warning, listed(&self.left_out, "; ")),
             (
                 "prepared",

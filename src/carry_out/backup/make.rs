@@ -85,7 +85,7 @@ impl Order<'_> {
         mut progress: impl FnMut(u64),
     ) -> Result<Sent, StorageError> {
         let mut writer = storage.create(path, self.contents.data_bytes()).await?;
-        let (script, mut size) = (self.script(), 0);
+        let (script, mut size) = (self.script().await?, 0);
         let received = receive(self.api, &self.pod, &script, async |bytes: &[u8]| {
             size += bytes.len() as u64;
             progress(size);
@@ -112,7 +112,7 @@ impl Order<'_> {
         let sender = Side {
             pod: &self.pod,
             ip: self.ip.as_deref().ok_or_else(no_address)?,
-            script: self.script(),
+            script: self.script().await?,
         };
         let receiver = Side {
             pod: &claim.pod,

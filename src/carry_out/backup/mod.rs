@@ -1,6 +1,8 @@
 //! Backups: made from a server, stored in a local file or on a PVC, tried on a temporary server, and loaded.
 
+mod catalog;
 pub mod drill;
+mod dump_script;
 pub mod errant;
 pub mod loader;
 mod make;
@@ -26,6 +28,7 @@ use crate::process::Clock;
 
 use super::in_pod;
 
+pub use dump_script::DumpOptions;
 pub use make::To;
 use order::Sent;
 pub use order::{Order, contents, events};

@@ -3,7 +3,6 @@
 use futures::future::join_all;
 use jiff::Timestamp;
 
-use crate::api::script::quoted;
 use crate::api::transfer::value;
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
@@ -20,6 +19,7 @@ use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
 use crate::process::Clock;
 
+use super::dump_script::{DUMP, DumpOptions, PreparedDump, compare_local_tables};
 use super::schemas::Schemas;
 use super::{SEND, second};
 
@@ -100,28 +100,6 @@ pub async fn events(api: &Api, seen: &Snapshot) -> Vec<String> {
         .collect()
 }
 
-/// A `sed` program that enables these events in a dump of a server that has them disabled.
-fn enabling(events: &[String]) -> String {
-    let escaped = |letter: char| {
-        "/\\.*[]^$"
-            .contains(letter)
-            .then_some('\\')
-            .into_iter()
-            .chain([letter])
-    };
-    let one = |name: &String| {
-        let name: String = name.chars().flat_map(escaped).collect();
-        format!(
-            "/^\\/\\*!50106 CREATE\\*\\/ .* EVENT `{name}` ON SCHEDULE /s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /\n"
-        )
-    };
-    events
-        .iter()
-        .filter(|name| !name.contains('\n'))
-        .map(one)
-        .collect()
-}
-
 /// A server that is backed up.
 pub struct Order<'a> {
     pub api: &'a Api,
@@ -133,6 +111,7 @@ pub struct Order<'a> {
     /// Whether a dump can contain a GTID position: that of the server's binary log.
     pub has_binlog: bool,
     pub contents: Contents,
+    pub options: DumpOptions,
     pub origin: Option<Origin>,
     pub galera_position: Option<Position>,
     /// Of a temporary server: since when its contents do not change any more, and their GTID position.
@@ -144,6 +123,7 @@ pub struct Order<'a> {
 pub(super) struct Sent {
     pub dump: Dump,
     pub left_out: Vec<String>,
+    pub accounts: Vec<String>,
     pub gtid: Option<String>,
     /// When a physical copy ended, by the clock of the server: binary logs have the same times.
     pub ended: Option<Timestamp>,
@@ -183,6 +163,7 @@ impl<'a> Order<'a> {
             method,
             has_binlog,
             contents: Contents::default(),
+            options: DumpOptions::of_member(seen, ordinal),
             origin: Some(origin),
             galera_position: server.galera_position(),
             as_of: None,
@@ -203,40 +184,58 @@ impl<'a> Order<'a> {
             contents: self.contents.clone(),
             dump: sent.dump,
             left_out: sent.left_out,
+            accounts: sent.accounts,
         }
     }
 
     /// The script that sends the backup: to the other pod of a relay, or else to stdout.
-    pub(super) fn script(&self) -> String {
+    pub(super) async fn script(&self) -> Result<String, Why> {
+        let (api, pod, options) = (self.api, &self.pod, &self.options);
+        let databases: Vec<String> = self
+            .contents
+            .databases
+            .iter()
+            .map(|it| it.name.clone())
+            .collect();
+
+        let unreplicated = Box::pin(compare_local_tables(
+            api,
+            pod,
+            &options.other_members,
+            &databases,
+        ))
+        .await;
+        let mut notes = note_lines("left out", &unreplicated);
+        let call = if self.method == Method::Logical {
+            let dump = Box::pin(PreparedDump::read(api, pod, &databases, options)).await?;
+            notes += &note_lines("left out", dump.left_out());
+            notes += &note_lines("account", &dump.accounts);
+            dump.call(&databases, &self.contents.events, options)
+        } else {
+            "copy".to_owned()
+        };
+
         let position = if self.has_binlog {
             "--master-data=2 --gtid"
         } else {
             ""
         };
-        let call = match self.method {
-            Method::Logical => {
-                let names: Vec<String> = self
-                    .contents
-                    .databases
-                    .iter()
-                    .map(|database| quoted(&database.name))
-                    .collect();
-                format!("dump {}", names.join(" "))
-            }
-            Method::Physical | Method::Snapshot | Method::Offline => "copy".to_owned(),
-        };
-        let enabling = enabling(&self.contents.events);
-        in_pod::script(
-            self.api,
-            &[
-                ("position", position),
-                ("packer", ""),
-                ("enabling", &enabling),
-            ],
-            &[COPY, SEND],
-            &call,
-        )
+        let settings = [("position", position), ("packer", ""), ("notes", &notes)];
+        Ok(in_pod::script(api, &settings, &[COPY, SEND, DUMP], &call))
     }
+}
+
+/// Lines that the script prints among its own findings, for [`Sent::new`].
+fn note_lines(kind: &str, texts: &[String]) -> String {
+    texts
+        .iter()
+        .map(|text| {
+            format!(
+                "kubectl-mariadb: {kind} {}\n",
+                text.replace(char::is_control, " ")
+            )
+        })
+        .collect()
 }
 
 impl Sent {
@@ -247,18 +246,18 @@ impl Sent {
             .ok_or_else(|| Why::Failed("the compression of the backup is unknown".to_owned()))?;
         let ended =
             value(said, "clock").and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
-        let left_out = said
-            .lines()
-            .filter_map(|line| line.strip_prefix("kubectl-mariadb: left out "))
-            .map(str::to_owned)
-            .collect();
+        let noted = |prefix: &str| {
+            let texts = said.lines().filter_map(|line| line.strip_prefix(prefix));
+            texts.map(str::to_owned).collect()
+        };
         Ok(Self {
             dump: Dump {
                 compression: Some(compression),
                 size_bytes,
                 sha256: Some(sha256),
             },
-            left_out,
+            left_out: noted("kubectl-mariadb: left out "),
+            accounts: noted("kubectl-mariadb: account "),
             gtid: gtid(said),
             ended,
         })

@@ -65,10 +65,9 @@ impl Hands<'_> {
             .collect();
         let failed = |why: Why| Denied::Refused(why.to_string());
         there.events = events(self.api, seen).await;
-        let order = Order {
-            contents: there,
-            ..Order::of(self.api, seen, ordinal, self.clock).map_err(failed)?
-        };
+        let mut order = Order::of(self.api, seen, ordinal, self.clock).map_err(failed)?;
+        order.contents = there;
+        order.options.is_frozen = true;
         let backup = order
             .make(To::Local(Path::new(file)), |_| {})
             .await

@@ -1,6 +1,5 @@
 # Sends a compressed backup of the server in this container: to the other pod of a relay, or else to stdout. POSIX sh, after client.sh,
-# common.sh and copy.sh. Set by the caller: position (the options that add the GTID position to a dump, or empty), packer (the program that
-# compresses; if empty, zstd or else gzip).
+# common.sh and copy.sh. Set by the caller: packer (the program that compresses; if empty, zstd or else gzip), notes (lines for the description).
 
 # Waits for the line by which the client confirms that everything has arrived. If the client dies, stdin is closed, and this ends the
 # script: a backup that no client receives would keep its locks. It has no output open, so that the exec can end before it.
@@ -25,6 +24,7 @@ send() {
   case $ended in *lost*) fail "the connection to the receiver failed" ;; esac
   case $ended in *sent:*) ;; *) fail "dd did not report how many bytes were sent" ;; esac
   for sent in $ended; do case $sent in sent:*) break ;; esac; done
+  printf %s "$notes" >&5
   echo "kubectl-mariadb: compression $packer" >&5
   echo "kubectl-mariadb: sent ${sent#sent:}" >&5
   [ -z "$relay_route" ] || { echo "$done"; exit; }
@@ -37,79 +37,6 @@ count() { LC_ALL=C dd bs=262144 2>&6 || echo lost >&3; }
 deliver() {
   [ -n "$relay_route" ] || { count >&4; return; }
   count | send_to_peer || echo lost >&3
-}
-
-# Dumps the databases "$@". The GTID position is at the beginning of a dump or, with newer versions, at its end.
-dump() {
-  find_server
-  find_socket
-  find_client && log_in
-  find_tool mariadb-dump mysqldump
-  left_out='' history=''
-  note_copied_folders
-  keep_history "$@"
-  find_broken_views
-  ignore_views "$@"
-}
-
-# Folders with files of tables whose names no database can have, such as shop.bak. A dump of them could not be loaded.
-note_copied_folders() {
-  copies=$(ask "SELECT DISTINCT CONCAT('kubectl-mariadb: left out the folder ', SUBSTRING(TABLE_SCHEMA, 10), ', which is not a database') \
-    FROM information_schema.TABLES WHERE TABLE_SCHEMA LIKE '#mysql50#%'")
-  [ -z "$copies" ] || left_out="$copies
-"
-}
-
-# Without this option, a dump contains only the current rows of system-versioned tables. Older programs do not have it, and none accepts tables
-# whose history is kept by transaction.
-keep_history() {
-  versioned=$(ask "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES WHERE TABLE_TYPE = 'SYSTEM VERSIONED'")
-  [ -n "$versioned" ] || return 0
-  exact=$(ask "SELECT 1 FROM information_schema.COLUMNS WHERE GENERATION_EXPRESSION = 'ROW START' AND DATA_TYPE = 'bigint' LIMIT 1")
-  [ -z "$exact" ] && "$tool" --help 2>/dev/null | grep -q -e --dump-history && { history=--dump-history; return; }
-  names=$(printf '%s\n' "$@")
-  while IFS= read -r table; do
-    printf '%s\n' "$names" | grep -qxF -e "${table%%.*}" && left_out="${left_out}kubectl-mariadb: left out the history of $table
-"
-  done <<TABLES
-$versioned
-TABLES
-}
-
-# The views that cannot be read, because a table, a column or their definer no longer exists: a dump ends at the first one. Each view is read
-# by a statement on a line of its own, and an error names its line.
-find_broken_views() {
-  views=$(ask "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.VIEWS WHERE TABLE_SCHEMA <> 'sys' ORDER BY 1")
-  lines=$(ask "SELECT CONCAT('SHOW FIELDS FROM \`', REPLACE(TABLE_SCHEMA, '\`', '\`\`'), '\`.\`', REPLACE(TABLE_NAME, '\`', '\`\`'), '\`;') \
-    FROM information_schema.VIEWS WHERE TABLE_SCHEMA <> 'sys' ORDER BY CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)" |
-    query --force 2>&1 >/dev/null | sed -n 's/^ERROR .* at line \([0-9]*\).*/\1/p')
-  broken=$(for line in $lines; do printf '%s\n' "$views" | sed -n "${line}p"; done)
-}
-
-# Dumps the databases "$@" without their broken views.
-ignore_views() {
-  names=$(printf '%s\n' "$@")
-  set -- --databases "$@"
-  while IFS= read -r view; do
-    printf '%s\n' "$names" | grep -qxF -e "${view%%.*}" || continue
-    set -- "--ignore-table=$view" "$@"
-    left_out="${left_out}kubectl-mariadb: left out the view $view, which cannot be read
-"
-  done <<VIEWS
-$broken
-VIEWS
-  send print_dump "$@"
-}
-
-# The options replace those of the configuration files: with another character set, characters would be lost. $enabling: a sed program
-# for the scheduled events that run on the primary, and are disabled on this server.
-print_dump() {
-  printf %s "$left_out" >&5
-  { $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls $position --default-character-set=utf8mb4 --max-allowed-packet=1G \
-    --single-transaction --quick --routines --events --triggers --hex-blob --skip-add-locks --skip-lock-tables --add-drop-database $history \
-    "$@" </dev/null; echo "made:$?" >&3; } |
-    LC_ALL=C sed -e '/^-- SET GLOBAL gtid_slave_pos/w /dev/stderr' \
-      -e "$enabling" 2>&5
 }
 
 # Sends the accounts and their privileges as SQL, which replaces those of the same names.

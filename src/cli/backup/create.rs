@@ -18,7 +18,7 @@ fn destination() -> impl TypedValueParser<Value = Destination> {
 ///
 /// The backup is made on a replica, or on a Galera member, while clients continue to read and write.
 ///
-/// A logical backup is a dump in SQL. It contains tables, views, routines, events and triggers, but no accounts. A physical one is a copy of
+/// A logical backup is a dump in SQL. It contains tables, views, routines, events, triggers and accounts. A physical one is a copy of
 /// all files of the server, made by mariadb-backup: faster for large databases. A snapshot is a VolumeSnapshot of the server's PVC, taken
 /// while that server blocks commits. `--to-time` accepts the last two.
 ///
@@ -43,6 +43,9 @@ pub struct Create {
     /// Back up only this database; may be repeated [default: all]
     #[arg(short = 'D', long, value_name = "NAME")]
     pub database: Vec<String>,
+    /// Leave accounts and grants out of a logical backup
+    #[arg(long)]
+    pub no_accounts: bool,
     /// Time limit for the whole command; 0: no limit
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "0")]
     pub timeout: Duration,

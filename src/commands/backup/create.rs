@@ -11,6 +11,7 @@ use crate::cli::Request;
 use crate::cli::backup::{BackupMethod, Beside, Create};
 use crate::decide::backup::databases::select_databases;
 use crate::decide::backup::request::{BackupRequest, choose_place};
+use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::backup::source::{awaited, source};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::backup::place::{Destination, Place};
@@ -55,6 +56,7 @@ fn backup_request(args: &Create) -> BackupRequest<'_> {
         names_source: args.from.is_some(),
         names_databases: !args.database.is_empty(),
         names_snapshot_class: args.snapshot_class.is_some(),
+        omits_accounts: args.no_accounts,
     }
 }
 
@@ -182,7 +184,7 @@ async fn order<'a>(
     site: &'a Site<'_>,
     seen: &Snapshot,
     ordinal: Ordinal,
-    databases: &[String],
+    args: &Create,
 ) -> Result<Order<'a>, Failure> {
     let unseen = |why: Why| {
         Failure::new(
@@ -190,7 +192,11 @@ async fn order<'a>(
             format!("{} cannot be backed up: {why}", seen.pod_name(ordinal)),
         )
     };
-    let order = Order::of(&site.api, seen, ordinal, site.process.clock).map_err(unseen)?;
+    let databases = &args.database;
+    let mut order = Order::of(&site.api, seen, ordinal, site.process.clock).map_err(unseen)?;
+    if !args.no_accounts {
+        order.options.accounts = AccountScope::for_databases(databases);
+    }
     let mut there = contents(&site.api, &order.pod, &awaited(seen, ordinal))
         .await
         .map_err(|denied| unseen(denied.into()))?;
@@ -218,7 +224,7 @@ async fn stored(
         ..ended(
             process,
             args.timeout,
-            order(site, seen, choice.ordinal, &args.database),
+            order(site, seen, choice.ordinal, args),
         )
         .await?
     };

@@ -6,11 +6,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::carry_out::backup::drill::Drill;
-use crate::carry_out::backup::{Order, To};
+use crate::carry_out::backup::{DumpOptions, Order, To};
 use crate::cli::Request;
 use crate::cli::backup::{Beside, Extract};
 use crate::decide::backup::databases::select_databases;
 use crate::decide::backup::logs::{Window, window};
+use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::route::MemberTraffic;
 use crate::failure::{Exit, Failure};
 use crate::model::backup::place::Place;
@@ -113,6 +114,11 @@ impl Extraction<'_> {
                 method: Method::Logical,
                 has_binlog: false,
                 contents,
+                options: DumpOptions {
+                    accounts: AccountScope::for_databases(self.databases),
+                    is_frozen: true,
+                    ..DumpOptions::default()
+                },
                 origin: backup.origin.clone(),
                 galera_position: backup.galera_position,
                 as_of: Some(as_of),

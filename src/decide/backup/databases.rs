@@ -1,17 +1,18 @@
 //! Which databases a backup contains.
 
 use crate::failure::{Failure, Kind};
-use crate::model::backup::{Database, is_own};
+use crate::model::backup::{Database, SCRATCH_PREFIX, is_own};
 
 /// The databases that the user names, or all that belong to users.
 ///
 /// # Errors
 /// One is missing or belongs to the server, or there is none.
 pub fn select_databases(
-    all: Vec<Database>,
+    mut all: Vec<Database>,
     named: &[String],
     pod: &str,
 ) -> Result<Vec<Database>, Failure> {
+    all.retain(|database| !database.name.starts_with(SCRATCH_PREFIX));
     if let Some(missing) = named
         .iter()
         .find(|name| !all.iter().any(|database| database.name == **name))

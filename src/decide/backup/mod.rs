@@ -1,6 +1,9 @@
 //! Decisions about backups: their source, their names, and their binary logs.
 
 pub mod databases;
+pub mod dump_plan;
+pub mod logs;
 pub mod logs;
 pub mod request;
+pub mod saved_accounts;
 pub mod source;

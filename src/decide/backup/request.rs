@@ -11,6 +11,7 @@ pub struct BackupRequest<'a> {
     pub names_source: bool,
     pub names_databases: bool,
     pub names_snapshot_class: bool,
+    pub omits_accounts: bool,
 }
 
 /// Flags that contradict each other.
@@ -30,6 +31,10 @@ pub enum FlagConflict {
         "a physical backup or a snapshot contains all databases: leave out -D, or use --method logical"
     )]
     Databases,
+    #[error(
+        "--no-accounts requires a logical backup to a file: all other backups contain the accounts"
+    )]
+    Accounts,
 }
 
 impl BackupRequest<'_> {
@@ -52,6 +57,10 @@ impl BackupRequest<'_> {
             Err(FlagConflict::SnapshotClass)
         } else if method != Method::Logical && self.names_databases {
             Err(FlagConflict::Databases)
+        } else if self.omits_accounts
+            && (method != Method::Logical || matches!(self.to, Some(Destination::Object(..))))
+        {
+            Err(FlagConflict::Accounts)
         } else {
             Ok(method)
         }

@@ -1,5 +1,6 @@
 //! Backups: where they are stored, and the description beside each.
 
+pub mod catalog;
 pub mod place;
 
 use std::fmt::Display;
@@ -76,6 +77,9 @@ pub struct Backup {
     /// What it does not contain, and why: `the view shop.orders, which cannot be read`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
+    /// The users (`app@%`) and roles of a logical backup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accounts: Vec<String>,
 }
 
 /// The server that was backed up.
@@ -290,6 +294,9 @@ pub struct LastBackup {
     pub description: Option<Box<Backup>>,
 }
 
+/// The beginning of the names of the databases in which a restore works.
+pub const SCRATCH_PREFIX: &str = "kubectl_mariadb_";
+
 /// Whether a database belongs to the server, and not to users.
 #[must_use]
 pub fn is_own(database: &str) -> bool {
@@ -338,6 +345,7 @@ impl Backup {
             contents,
             dump,
             left_out: Vec::new(),
+            accounts: Vec::new(),
         }
     }
 
@@ -353,6 +361,7 @@ impl Backup {
     }
 
     /// The same for a journal, whose size is limited: a server may have thousands of databases.
+    /// The same for a journal, whose size is limited: a server may have thousands of databases and accounts.
     #[must_use]
     pub fn without_databases(&self) -> Self {
         Self {
@@ -360,6 +369,7 @@ impl Backup {
                 databases: Vec::new(),
                 ..self.contents.clone()
             },
+            accounts: Vec::new(),
             ..self.clone()
         }
     }

@@ -238,6 +238,7 @@ impl Session {
         }
         if [
             "SET SESSION ",
+            "SELECT /* backup */ ",
             "SHOW OPEN TABLES",
             "BACKUP STAGE",
             "FLUSH NO_WRITE_TO_BINLOG ENGINE",

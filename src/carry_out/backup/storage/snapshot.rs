@@ -272,6 +272,7 @@ async fn lock(order: &Order<'_>, connection: &mut Connection) -> Result<Backup, 
             sha256: None,
         },
         left_out: Vec::new(),
+        accounts: Vec::new(),
         gtid,
         ended,
     };

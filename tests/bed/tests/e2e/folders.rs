@@ -42,7 +42,7 @@ pub fn are_left_alone(stage: &Stage) -> Result<()> {
             0,
         )?;
         ensure!(
-            !says(&made, "certs") && !says(&made, "mysql50"),
+            says(&made, "certs") == (method == "physical") && !says(&made, "mysql50"),
             "{}",
             told(&made)
         );

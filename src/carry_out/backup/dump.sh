@@ -1,0 +1,66 @@
+# shellcheck shell=sh disable=SC2154,SC2086
+# Dumps databases. POSIX sh, after client.sh, common.sh and send.sh. Set by the caller: position (the options that add the GTID position,
+# or empty), and the function print_passes, which gets the databases and calls the print_ functions here. It starts no filter for rows.
+
+dump() {
+  find_server
+  find_socket
+  find_client && log_in
+  find_tool mariadb-dump mysqldump
+  send print_dump "$@"
+}
+
+print_dump() {
+  print_passes "$@"
+  echo "made:$?" >&3
+}
+
+# The options replace those of the configuration files: with another character set, characters would be lost.
+run_dumper() {
+  $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls --default-character-set=utf8mb4 --max-allowed-packet=1G \
+    --single-transaction --quick --hex-blob --skip-add-locks --skip-lock-tables --skip-routines --skip-events --skip-triggers "$@" </dev/null
+}
+
+# Pipes the output of the command "$2"… through the function $1. Fails if either does.
+filter_through() {
+  filter=$1
+  shift
+  { failures=$({ { "$@" || echo failed >&6; } | "$filter" >&7 || echo failed; } 6>&1); } 7>&1
+  [ -z "$failures" ]
+}
+
+print_tables() {
+  set -- run_dumper --routines --comments $position "$@"
+  if [ -n "$position" ]; then filter_through report_position "$@"; else "$@"; fi
+}
+
+print_rows() { run_dumper --skip-comments --no-create-info "$@"; }
+
+print_objects() { print_rows --no-data --no-create-db "$@"; }
+
+# $1: a program for sed.
+print_events() {
+  program=$1
+  shift
+  filter_through enable_events print_objects --events "$@"
+}
+
+enable_events() { LC_ALL=C sed -e "$program"; }
+
+# Copies a dump, and writes its GTID position to descriptor 5. Newer versions print that at the end of the dump, but the header has the
+# offset in the binary log, unless the log is in InnoDB.
+report_position() {
+  while IFS= read -r line; do
+    printf '%s\n' "$line"
+    case $line in
+      "-- CHANGE MASTER TO MASTER_LOG_FILE='"*)
+        log=${line#*\'} offset=${line##*=}
+        ask "SELECT CONCAT('gtid_slave_pos=', QUOTE(BINLOG_GTID_POS('${log%\'*}', ${offset%;})))" >&5 &
+        cat && wait
+        return ;;
+      '-- SET GLOBAL gtid_slave_pos'*) echo "$line" >&5; cat; return ;;
+      '-- Current Database: '*|'-- Table structure '*) break ;;
+    esac
+  done
+  LC_ALL=C sed -e '/^-- SET GLOBAL gtid_slave_pos/w /dev/stderr' 2>&5
+}

@@ -1,0 +1,146 @@
+//! What a server reports about its tables and accounts before it is backed up.
+
+use std::fmt;
+
+use crate::model::dump::{qualify, quote_name};
+
+/// A table, a view, a routine or an event.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct QualifiedName {
+    pub database: String,
+    pub name: String,
+}
+
+impl QualifiedName {
+    #[must_use]
+    pub fn new(database: &str, name: &str) -> Self {
+        Self {
+            database: database.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
+    #[must_use]
+    pub fn to_sql(&self) -> String {
+        qualify(&self.database, &self.name)
+    }
+}
+
+impl fmt::Display for QualifiedName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.database, self.name)
+    }
+}
+
+/// The tables and events of the databases that are dumped.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    pub tables: Vec<CatalogTable>,
+    pub events: Vec<CatalogEvent>,
+    /// Folders with files of tables whose names no database can have, such as `shop.bak`.
+    pub copied_folders: Vec<String>,
+    /// `event_scheduler=DISABLED`: the server rejects every statement about events.
+    pub hides_events: bool,
+    /// The server and its mariadb-dump are 10.11 or later.
+    pub can_dump_history: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct CatalogTable {
+    pub name: QualifiedName,
+    pub kind: TableKind,
+    /// `None`: a view, or a table that cannot be opened.
+    pub engine: Option<String>,
+    /// All columns, of a table that has a [`ColumnKind::Float`]. Empty for other tables.
+    pub columns: Vec<CatalogColumn>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TableKind {
+    Plain,
+    /// System-versioned, by time.
+    Versioned,
+    VersionedByTransaction,
+    /// A view whose table, column or function no longer exists.
+    BrokenView,
+}
+
+#[derive(Clone, Debug)]
+pub struct CatalogColumn {
+    pub name: String,
+    pub kind: ColumnKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ColumnKind {
+    /// A stored `FLOAT` without a scale. The server prints six digits of it, and it needs up to nine.
+    Float,
+    /// The explicit beginning of the period of a system-versioned table.
+    RowStart,
+    Other,
+}
+
+#[derive(Clone, Debug)]
+pub struct CatalogEvent {
+    pub name: QualifiedName,
+    /// It was created on another server, and does not run on this one.
+    pub is_replicated: bool,
+}
+
+/// A user, or a role.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Grantee {
+    pub user: String,
+    /// Empty for a role.
+    pub host: String,
+}
+
+impl Grantee {
+    #[must_use]
+    pub const fn is_role(&self) -> bool {
+        self.host.is_empty()
+    }
+
+    #[must_use]
+    pub fn to_sql(&self) -> String {
+        if self.is_role() {
+            quote_name(&self.user)
+        } else {
+            format!("{}@{}", quote_name(&self.user), quote_name(&self.host))
+        }
+    }
+}
+
+impl fmt::Display for Grantee {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_role() {
+            f.write_str(&self.user)
+        } else {
+            write!(f, "{}@{}", self.user, self.host)
+        }
+    }
+}
+
+/// How a grantee is related to databases and roles.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Relation {
+    Exists,
+    /// It may read or write all databases.
+    GlobalAccess,
+    /// It has privileges on the databases whose names match this pattern of `LIKE`.
+    DatabaseAccess(String),
+    TableAccess(QualifiedName),
+    RoutineAccess(QualifiedName),
+    /// It is the definer of a view, a routine, a trigger or an event in this database.
+    Defines(String),
+    HasRole(String),
+}
+
+/// A MyISAM or Aria table on one Galera member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalTable {
+    pub name: QualifiedName,
+    pub rows: u64,
+    /// `None`: the table is too large to be locked for that.
+    pub checksum: Option<String>,
+}
