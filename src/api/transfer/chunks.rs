@@ -18,6 +18,9 @@ use super::{REPORT_FAILURE, ScriptStderr, arrival, hex, open, sent};
 /// The receiving script starts one process for each chunk.
 const CHUNK_SIZE: usize = 2 << 20;
 
+const READER_GONE: &str = "the receiver ended before all data was sent";
+const INCOMPLETE: &str = "the data is incomplete";
+
 enum Frame {
     Chunk(Vec<u8>),
     End { size: u64, sha256: String },
@@ -44,6 +47,42 @@ pub fn channel() -> (ChunkWriter, Chunks) {
         size: 0,
     };
     (writer, Chunks(receiver))
+}
+
+impl Chunks {
+    /// For a thread outside of the runtime. An incomplete stream ends with an error.
+    pub fn into_blocking_reader(self) -> impl io::Read + Send {
+        BlockingReader {
+            chunks: self,
+            current: io::Cursor::default(),
+            has_ended: false,
+        }
+    }
+}
+
+struct BlockingReader {
+    chunks: Chunks,
+    current: io::Cursor<Vec<u8>>,
+    has_ended: bool,
+}
+
+impl io::Read for BlockingReader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if !self.has_ended && self.current.position() == self.current.get_ref().len() as u64 {
+            match self.chunks.0.blocking_recv() {
+                Some(Frame::Chunk(bytes)) => self.current = io::Cursor::new(bytes),
+                Some(Frame::End { .. }) => self.has_ended = true,
+                None => return Err(io::Error::other(INCOMPLETE)),
+            }
+        }
+        self.current.read(buffer)
+    }
+}
+
+/// Whether a script was stopped only because its output was not read any more.
+#[must_use]
+pub fn is_reader_gone(why: &Why) -> bool {
+    matches!(why, Why::Failed(text) if text.ends_with(READER_GONE))
 }
 
 impl ChunkWriter {
@@ -84,12 +123,10 @@ impl ChunkWriter {
     }
 
     async fn send(&self, frame: Frame) -> io::Result<()> {
-        self.frames.send(frame).await.map_err(|_| {
-            io::Error::new(
-                io::ErrorKind::BrokenPipe,
-                "the receiver ended before all data was sent",
-            )
-        })
+        self.frames
+            .send(frame)
+            .await
+            .map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, READER_GONE))
     }
 }
 
@@ -165,7 +202,7 @@ pub async fn write_to_script(
             None => tokio::select! {
                 next = arrival(exec.next()) => next?,
                 frame = chunks.0.recv(), if !is_complete => {
-                    let frame = frame.ok_or_else(|| Why::Failed("the data is incomplete".into()))?;
+                    let frame = frame.ok_or_else(|| Why::Failed(INCOMPLETE.into()))?;
                     is_complete = matches!(frame, Frame::End { .. });
                     send_frame(&mut exec, &frame);
                     continue;

@@ -1,11 +1,14 @@
 //! A temporary server on a backup, in a helper pod: proves that the backup can be restored, and prints parts of it as a dump. No client can
 //! reach the server, and it belongs to no cluster.
 
+use std::cell::OnceCell;
+
 use crate::api::transfer::value;
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
 use crate::carry_out::relay::{Side, relay};
 use crate::carry_out::seed::COPY;
+use crate::decide::backup::rehearsal::DEFAULT_DATABASE;
 use crate::decide::backup::source::Awaited;
 use crate::decide::helper::{BACKUPS, CONTAINER, DRILL, HelperKind};
 use crate::decide::route::MemberTraffic;
@@ -16,10 +19,12 @@ use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
-use super::schemas::foreign_folder_filter;
-use super::{FILES, LOAD, SEND, contents, send_file};
+use super::drill_input::Input;
+pub use super::drill_input::LoadedDump;
+use super::{FILES, LOAD, SEND, contents};
 
 const SERVER: &str = include_str!("drill.sh");
+const UNPACK: &str = include_str!("unpack.sh");
 
 /// Every image has it, that of the cluster and that of the temporary server.
 const PACKER: &str = "gzip";
@@ -32,6 +37,10 @@ pub struct Drill {
     pub(super) ip: String,
     /// The data directory of the cluster, if the files will be copied there.
     pub(super) datadir: Option<String>,
+    /// The database for a dump that names none.
+    pub default_database: String,
+    /// Known once the server has started on a dump.
+    pub loaded: OnceCell<LoadedDump>,
 }
 
 /// What a temporary server has read.
@@ -60,6 +69,8 @@ impl Drill {
             pod,
             ip,
             datadir: None,
+            default_database: DEFAULT_DATABASE.to_owned(),
+            loaded: OnceCell::new(),
         })
     }
 
@@ -74,7 +85,7 @@ impl Drill {
     /// Why the backup cannot be restored.
     pub async fn start(&self, backup: &Backup, place: &Place) -> Result<(), Why> {
         let call = match backup.method {
-            Method::Logical => "start_dump",
+            Method::Logical => "start_empty",
             Method::Physical => "start_copy",
             Method::Snapshot => "start_snapshot",
             Method::Offline => "start_archive",
@@ -99,20 +110,8 @@ impl Drill {
         } else {
             String::new()
         };
-        let from = if let Place::Claim(OnClaim {
-            file: Some(file), ..
-        }) = place
-        {
-            format!("{BACKUPS}/{file}")
-        } else {
-            String::new()
-        };
-        let own = [
+        let settings = [
             ("lower", lower.as_str()),
-            ("size", &backup.dump.size_bytes.to_string()),
-            ("packer", backup.dump.packer()),
-            ("filter", &foreign_folder_filter(&[])),
-            ("from", &from),
             (
                 "pod",
                 backup.origin.as_ref().map_or("", |origin| &origin.pod),
@@ -122,14 +121,47 @@ impl Drill {
                 self.datadir.as_deref().unwrap_or_default(),
             ),
         ];
-        let script = self.script(&own, call);
-        match place {
-            Place::Local(file) => send_file(&self.api, &self.pod, &script, file).await,
-            Place::Claim(_) | Place::Snapshot(_) => self.run(&script).await.map(drop),
-            Place::Bucket { .. } => Err(Why::Failed(format!(
-                "{place} was not copied to this machine"
-            ))),
+        let input = match place {
+            Place::Local(path) => Input::Local(path),
+            Place::Claim(OnClaim {
+                file: Some(file), ..
+            }) => Input::Mounted(format!("{BACKUPS}/{file}")),
+            Place::Snapshot(_) => return self.run(&self.script(&settings, call)).await.map(drop),
+            _ => {
+                return Err(Why::Failed(format!(
+                    "{place} was not copied to this machine"
+                )));
+            }
+        };
+
+        if backup.method != Method::Logical {
+            return Box::pin(self.unpack_files(&input, &backup.dump, &settings, call)).await;
         }
+        self.run(&self.script(&settings, call)).await?;
+        let loaded = Box::pin(self.load_dump(&input)).await?;
+        self.loaded.get_or_init(|| loaded);
+        Ok(())
+    }
+
+    /// What the user should know about the dump that was loaded.
+    #[must_use]
+    pub fn remarks(&self) -> Vec<String> {
+        let Some(loaded) = self.loaded.get() else {
+            return Vec::new();
+        };
+        let unnamed = loaded.uses_default_database.then(|| {
+            format!(
+                "the file names no database: it was loaded as {}",
+                self.default_database
+            )
+        });
+        let views = loaded.unloaded_views.iter().map(|view| {
+            format!(
+                "the view {} was not tested: it uses objects that the backup does not contain",
+                view.name
+            )
+        });
+        unnamed.into_iter().chain(views).collect()
     }
 
     /// What the server contains.
@@ -194,7 +226,7 @@ impl Drill {
         in_pod::script(
             &self.api,
             &[&[("volume", DRILL)], own].concat(),
-            &[LOAD, FILES, SERVER],
+            &[LOAD, FILES, UNPACK, SERVER],
             call,
         )
     }

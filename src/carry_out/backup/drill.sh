@@ -1,4 +1,4 @@
-# A temporary server on a backup. It listens on a socket in its own pod only. POSIX sh, after client.sh, common.sh, load.sh and files.sh.
+# A temporary server on a backup. It listens on a socket in its own pod only. POSIX sh, after client.sh, common.sh, load.sh, files.sh and unpack.sh.
 # Set by the caller: volume, a mount path; lower, the lower_case_table_names of the backup, if it is known; datadir_of_cluster, if the files
 # will be copied there.
 
@@ -49,44 +49,60 @@ serve() {
   done
 }
 
-# Starts it with the data of a dump.
-start_dump() {
+# Starts it without data, and with the time zones of the image, which a dump may name.
+start_empty() {
   begin
   find_tool mariadb-install-db mysql_install_db
   "$tool" --defaults-file="$home/my.cnf" $as_owner --datadir="$home/data" --auth-root-authentication-method=normal --skip-test-db \
     >"$home/log" 2>&1 </dev/null || fail "no empty database could be made: $(print_cause "$home/log")"
   serve
+  find_server
+  find_socket
+  find_client && log_in
+  (find_tool mariadb-tzinfo-to-sql mysql_tzinfo_to_sql && "$tool" /usr/share/zoneinfo | query mysql) >/dev/null 2>&1
   rest
-  [ -n "$packer" ] || trailer=$home/trailer
-  load
+  echo "$done"
 }
 
-# Passes the decompressed backup to the command "$@".
-extract() {
-  unpacked=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | { "$@" >&2; echo "stored:$?" >&3; }; } 3>&1)
-  case $unpacked in *stored:0*) ;; *) fail "the files of the backup could not be extracted" ;; esac
-  case $unpacked in *unpacked:0*) ;; *) fail "the file could not be decompressed" ;; esac
-}
-
-# Applies the redo log of a physical copy.
-prepare() {
+# Unpacks a backup, and enters the directory with its files: an archive may have folders above that.
+enter_backup() {
   begin
-  find_tool mbstream
-  extract "$tool" -x -C "$home/data"
+  mkdir "$home/unpacked" && cd "$home/unpacked" || fail "the volume of the temporary server cannot be written"
+  unpack_backup
+  [ -z "$(find . -maxdepth 6 -name 'ibdata1.qp' -o -name 'backup-my.cnf.qp')" ] ||
+    fail "the files of the backup are compressed by qpress: run \`mariadb-backup --decompress --remove-original --target-dir=FOLDER\` on them"
+  [ -z "$(find . -maxdepth 6 -name 'ibdata1.delta')" ] ||
+    fail "the backup is incremental: run \`mariadb-backup --prepare --target-dir=FULL\`, then the same with --incremental-dir=THIS, and name FULL"
+  [ ! -e ibdata1 ] && ! grep -q XBSTCK01 "$home/magic" || return 0
+  found=$(find . -maxdepth 6 -name ibdata1)
+  [ -f "$found" ] && cd "${found%/*}" || fail "the backup does not contain exactly one data directory"
+}
+
+# Applies the redo log of the copy in the current directory, unless that was done.
+prepare() {
   # mariadb-backup writes this file last: without it, the copy is incomplete.
-  [ -e "$home/data/mariadb_backup_info" ] || [ -e "$home/data/xtrabackup_info" ] || fail "the backup ended before it was complete"
-  for name in "$home"/data/*.ibb; do
+  [ -e mariadb_backup_info ] || [ -e xtrabackup_info ] || fail "the backup ended before it was complete, or is not one of mariadb-backup"
+  for name in ./*.ibb; do
     [ ! -e "$name" ] || [ -z "$datadir_of_cluster" ] || fail "the backup has its binary log in InnoDB: restore it with --method logical"
   done
-  # The server would take these empty folders for databases with invalid names.
-  for name in "$home"/data/*[!A-Za-z0-9_@#]*/; do rm -rf "$name"; done
+  # The server would take these folders for databases with invalid names.
+  for name in *[!A-Za-z0-9_@#]*/; do rm -rf "./$name"; done
+  chmod -R u+rwX . && mv -T "$PWD" "$home/data" && cd "$home/data" || fail "the files of the backup cannot be moved"
   find_tool mariadb-backup mariabackup
   "$tool" --prepare --target-dir="$home/data" >"$home/log" 2>&1 </dev/null || fail "the backup cannot be prepared: $(print_cause "$home/log")"
 }
 
-prepare_copy() { prepare; rest; echo "$done"; }
+prepare_copy() { enter_backup; prepare; rest; echo "$done"; }
 
-start_copy() { prepare; serve; rest; echo "$done"; }
+# Starts it with a backup of mariadb-backup. An archive without its files is one of a data directory.
+start_copy() {
+  enter_backup
+  [ -e backup-my.cnf ] || grep -q XBSTCK01 "$home/magic" || { recover; return; }
+  prepare
+  serve
+  rest
+  echo "$done"
+}
 
 # Moves the files whose names are on stdin to the temporary server.
 adopt() {
@@ -109,13 +125,7 @@ start_snapshot() {
 }
 
 # Starts it with an archive of a data directory.
-start_archive() {
-  begin
-  mkdir "$home/archive" && cd "$home/archive" || fail "the volume of the temporary server cannot be written"
-  extract tar -x -f - --no-same-owner
-  [ -f ibdata1 ] || fail "the archive contains no database"
-  recover
-}
+start_archive() { enter_backup; recover; }
 
 # Starts it with the files in the current directory. After a crash, only the binary log shows which transactions were committed.
 recover() {

@@ -8,6 +8,7 @@ use crate::api::script::quoted;
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
 use crate::decide::backup::dump_plan::{DumpPlan, EventPass, plan_dump, unreplicated_rows};
+use crate::decide::backup::rehearsal::DumpedView;
 use crate::decide::backup::saved_accounts::{AccountScope, AccountSelection, managed_users};
 use crate::decide::sql::synced;
 use crate::model::backup::catalog::{Catalog, TableKind};
@@ -32,6 +33,10 @@ pub struct DumpOptions {
     pub is_frozen: bool,
     /// The dump has one database, and no statement that creates or selects it.
     pub omits_database: bool,
+    /// The dump has only parts of its databases, so it does not drop them.
+    pub is_partial: bool,
+    /// Views that the server does not have, and the dump creates at its end.
+    pub extra_views: Vec<DumpedView>,
 }
 
 impl DumpOptions {
@@ -113,6 +118,7 @@ impl PreparedDump {
             .iter()
             .filter(|table| table.kind != TableKind::BrokenView)
             .map(|table| table.name.clone())
+            .chain(options.extra_views.iter().map(|view| view.name.clone()))
             .collect();
         let (sql, left_out) = selection.statements(&grantees, &shown, &tables);
         self.accounts_sql = sql;
@@ -179,6 +185,14 @@ impl PreparedDump {
                 quoted(&enabling_program(events))
             ));
         }
+        let extra_views = options.extra_views.iter();
+        for view in extra_views.filter(|view| databases.contains(&view.name.database)) {
+            let database = quote_name(&view.name.database);
+            passes.push(print_text(&format!(
+                "USE {database};\n{}\n;\n",
+                view.definition
+            )));
+        }
         if passes.len() > 1 || !self.accounts_sql.is_empty() {
             passes.push(print_text(&format!(
                 "{}-- Dump completed\n",
@@ -196,7 +210,10 @@ impl PreparedDump {
     fn first_pass_options(&self, options: &DumpOptions) -> Vec<String> {
         let plan = &self.plan;
         let switches = [
-            ("--add-drop-database", !options.omits_database),
+            (
+                "--add-drop-database",
+                !options.omits_database && !options.is_partial,
+            ),
             ("--events", plan.events == EventPass::WithTables),
             ("--triggers", plan.exact_rows.is_empty()),
         ];

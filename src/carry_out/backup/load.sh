@@ -22,15 +22,6 @@ unpack() {
   { printf "\\$1\\$2"; cat; } | ${3:-cat}
 }
 
-# A dump that ends between two statements loads without an error. If $trailer names a file, the last line of a whole dump is written to it.
-# A dump of a single database names it only in its header.
-note_end() {
-  [ -n "$trailer" ] || { cat; return; }
-  LC_ALL=C sed -e '/^-- Host: /h' -e '/^-- Current Database: /h' \
-    -e '/^-- .*able structure for /{x;s/^-- Host: .* Database: \([^`][^`]*\)$/CREATE DATABASE IF NOT EXISTS `\1`; USE `\1`;/p;s/.*//;x;}' \
-    -e "\${/^-- Dump completed/w $trailer" -e '}'
-}
-
 apply_filter() {
   if [ -n "$filter" ]; then LC_ALL=C sed -E "$filter"; else cat; fi
 }
@@ -73,12 +64,11 @@ load() {
   [ -z "$packer" ] || command -v "$packer" >/dev/null 2>&1 || fail "the container has no $packer"
   beat
   accept_all >&2
-  ended=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | note_end | apply_filter | prepare_sql |
+  ended=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | apply_filter | prepare_sql |
     { query --max-allowed-packet=1G --binary-mode >&2; echo "loaded:$?" >&3; }; } 3>&1)
   accept_as_before >&2
   rest
   case $ended in *loaded:0*) ;; *) fail "the file was loaded in part" ;; esac
   case $ended in *unpacked:0*) ;; *) fail "the file could not be decompressed" ;; esac
-  [ -z "$trailer" ] || [ -s "$trailer" ] || fail "the dump is incomplete, or was made without comments: its last line is not '-- Dump completed'"
   echo "$done"
 }

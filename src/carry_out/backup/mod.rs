@@ -2,8 +2,10 @@
 
 mod catalog;
 pub mod drill;
+mod drill_input;
 mod dump_script;
 pub mod errant;
+pub mod foreign;
 pub mod loader;
 mod make;
 pub mod operated;

@@ -10,7 +10,7 @@ use futures::future::{Either, select, try_join};
 use tokio::time::timeout;
 
 use crate::api::script::{append, assignments};
-use crate::api::transfer::chunks::{self, Chunks};
+use crate::api::transfer::chunks::{self, ChunkWriter, Chunks};
 use crate::api::transfer::value;
 use crate::api::{Api, PodRef};
 use crate::decide::helper::HelperKind;
@@ -103,6 +103,22 @@ pub(super) async fn feed_script(
         .map_err(|why| in_pod_named(pod, why))
 }
 
+/// Runs a script that pipes data into `send_to_peer`, and returns what else it has printed.
+///
+/// # Errors
+/// Why it did not finish.
+pub(super) async fn drain_script(
+    api: &Api,
+    pod: &PodRef,
+    script: &str,
+    writer: ChunkWriter,
+) -> Result<String, Why> {
+    let script = format!("{}begin_sending\n{script}", preamble("exec", ""));
+    chunks::read_from_script(api, pod, &script, writer, DONE)
+        .await
+        .map_err(|why| in_pod_named(pod, why))
+}
+
 fn preamble(route: &str, address: &str) -> String {
     let mut script = assignments(&[("relay_route", route), ("relay_address", address)]);
     append(&mut script, FUNCTIONS);
@@ -140,12 +156,7 @@ async fn relay_through_exec(
     receiver: &Side<'_>,
 ) -> Result<(String, String), Why> {
     let (writer, chunks) = chunks::channel();
-    let script = format!("{}begin_sending\n{}", preamble("exec", ""), sender.script);
-    let sending = async {
-        chunks::read_from_script(api, sender.pod, &script, writer, DONE)
-            .await
-            .map_err(|why| in_pod_named(sender.pod, why))
-    };
+    let sending = drain_script(api, sender.pod, &sender.script, writer);
     let receiving = feed_script(api, receiver.pod, &receiver.script, chunks);
 
     // The first failure closes the other exec, which ends its script.

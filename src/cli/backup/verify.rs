@@ -7,8 +7,8 @@ use crate::model::backup::place::Place;
 
 /// Check that a backup is complete, or that a server starts on it
 ///
-/// Snapshots have no checksum, nor have the files of mariadb-operator and other programs (`*.sql`, `*.xb`, also compressed): they require
-/// `--level start`.
+/// Snapshots have no checksum, nor have the files of mariadb-operator and other programs (a dump, or a stream, folder or tar
+/// archive of mariadb-backup, also compressed): they require `--level start`.
 #[derive(Args, Clone, Debug)]
 pub struct Verify {
     /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME

@@ -106,6 +106,7 @@ impl Extraction<'_> {
                 self.to.display()
             ));
             let told = printer.transfer(ExpectedSize::Uncompressed(contents.data_bytes()));
+            let loaded = drill.loaded.get();
             let order = Order {
                 api: drill.api(),
                 pod: drill.pod.clone(),
@@ -117,6 +118,9 @@ impl Extraction<'_> {
                 options: DumpOptions {
                     accounts: AccountScope::for_databases(self.databases),
                     is_frozen: true,
+                    is_partial: loaded.is_some_and(|loaded| !loaded.drops_databases),
+                    extra_views: loaded
+                        .map_or_else(Vec::new, |loaded| loaded.unloaded_views.clone()),
                     ..DumpOptions::default()
                 },
                 origin: backup.origin.clone(),
@@ -132,6 +136,7 @@ impl Extraction<'_> {
         let (_, _, made) = Rehearsal {
             near: self.near,
             starts: true,
+            default_database: self.databases.first().map(String::as_str),
             accepts: &accepts,
         }
         .run(site, beside, printer, extracting)

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::carry_out::backup::foreign::is_backup_folder;
 use crate::carry_out::backup::storage::claim::Store;
 use crate::carry_out::backup::storage::local::{self, LocalStorage};
 use crate::carry_out::backup::storage::object::{BucketStorage, Environment};
@@ -201,7 +202,8 @@ impl<'a> Storages<'a> {
 
 /// The path of a place that must be a single backup.
 pub(in crate::commands) fn file_path(place: &Place) -> Result<String, Failure> {
-    if place.is_folder() {
+    let is_one_backup = matches!(place, Place::Local(path) if is_backup_folder(path));
+    if place.is_folder() && !is_one_backup {
         return Err(
             Failure::new(Kind::Usage, format!("{place} names no single backup"))
                 .hint(format!("`backup list {place}` shows them")),

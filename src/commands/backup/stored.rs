@@ -120,6 +120,7 @@ async fn restored(
     let (backup, seconds, read) = Rehearsal {
         near: &near,
         starts,
+        default_database: None,
         accepts: &accepts,
     }
     .run(&site, &args.beside, printer, checking)
@@ -155,6 +156,8 @@ pub(super) struct Rehearsal<'a> {
     pub near: &'a Near,
     /// `false`: it is only prepared.
     pub starts: bool,
+    /// The database for a dump that names none.
+    pub default_database: Option<&'a str>,
     /// Whether its description is what the command requires.
     pub accepts: &'a dyn Fn(&Backup) -> Result<(), Failure>,
 }
@@ -177,7 +180,10 @@ impl Rehearsal<'_> {
         ));
         let helper = site.drill(place, &backup, beside.image.as_deref()).await;
         let (seconds, result) = site.beside(helper, beside, |pod| async {
-            let drill = Drill::new(&site.api, pod).map_err(|why| failed(&why))?;
+            let mut drill = Drill::new(&site.api, pod).map_err(|why| failed(&why))?;
+            if let Some(name) = self.default_database {
+                name.clone_into(&mut drill.default_database);
+            }
             if let Place::Claim(on) = place {
                 let store = Store::at(&site.api, drill.pod.clone()).of_claim(&on.claim);
                 store.verify(&place.path(), &mut |_| {}).await?;
@@ -193,6 +199,9 @@ impl Rehearsal<'_> {
                     site.target.name
                 ))
             })?;
+            for remark in drill.remarks() {
+                printer.progress(&remark);
+            }
             Ok((began.elapsed().as_secs(), work(&drill, &backup, printer).await?))
         })
         .await?;

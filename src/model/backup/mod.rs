@@ -268,9 +268,9 @@ pub fn method_by_name(name: &str) -> Option<Method> {
         .next()?
         .split('.')
         .skip(1)
-        .find_map(|extension| match extension {
+        .find_map(|extension| match extension.to_ascii_lowercase().as_str() {
             "sql" => Some(Method::Logical),
-            "xb" | "xbstream" | "mbstream" => Some(Method::Physical),
+            "xb" | "xbstream" | "mbstream" | "tar" | "tgz" => Some(Method::Physical),
             _ => None,
         })
 }

@@ -7,6 +7,7 @@ mod reader;
 mod split;
 pub mod tokens;
 pub mod values;
+pub mod versioning;
 
 #[cfg(test)]
 mod tests;

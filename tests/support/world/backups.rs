@@ -140,8 +140,19 @@ impl Shared {
                 assert_eq!(exec.line().await.as_deref(), Some("received"), "the end could be lost");
                 return exec.exit(0).await;
             }
-            "prepare_copy" | "start_copy" | "start_dump" => {
-                let text = self.restored(&mut exec, &script).await;
+            "start_empty" => Ok(String::new()),
+            "find_unpacker" => Ok("kubectl-mariadb: unpacker zstd\n".to_owned()),
+            "send_file" => {
+                let text = self.mounted_file(&script).expect("a file of the volume");
+                return self.send_to_peer(exec, &script, &text, "").await;
+            }
+            call @ ("prepare_copy" | "start_copy" | "load_statements") => {
+                let text = match self.mounted_file(&script) {
+                    Some(text) => Some(text),
+                    None if call == "load_statements" => read_dump(&mut exec).await,
+                    None => self.receive_from_peer(&mut exec, &script).await,
+                };
+                let Some(text) = text else { return };
                 let damaged = text.contains("damaged");
                 self.lock().backups.drill = Some(text);
                 if damaged { Err("no server starts on the backup: [ERROR] InnoDB: corrupted page") } else { Ok(String::new()) }
@@ -176,18 +187,10 @@ impl Shared {
         }
     }
 
-    /// What the temporary server is started on: a file of the volume, or one that comes on stdin.
-    async fn restored(&self, exec: &mut Exec, script: &[String]) -> String {
+    fn mounted_file(&self, script: &[String]) -> Option<String> {
         let from = setting(script, "from");
-        if let Some(file) = from.rsplit('/').next().filter(|file| !file.is_empty()) {
-            return self.peek().backups.files[file].0.clone();
-        }
-        let size: usize = setting(script, "size").parse().unwrap();
-        let mut text = Vec::new();
-        while text.len() < size {
-            text.extend(exec.rest().await.expect("the whole backup"));
-        }
-        String::from_utf8(text).unwrap()
+        let file = from.rsplit('/').next().filter(|file| !file.is_empty())?;
+        Some(self.peek().backups.files[file].0.clone())
     }
 
     fn take_backup(&self, file: &str, text: String) -> Result<String, &'static str> {
@@ -219,6 +222,21 @@ impl Shared {
              kubectl-mariadb: compression gzip\nkubectl-mariadb: sent 9\n";
         self.send_to_peer(exec, &script, ", and later ones", report)
             .await;
+    }
+}
+
+/// The text of a dump among the statements that a client gets. No text of this world begins with a capital letter.
+async fn read_dump(exec: &mut Exec) -> Option<String> {
+    let delimiter = exec.line().await?.strip_prefix("DELIMITER ")?.to_owned();
+    let mut dump = String::new();
+    loop {
+        let line = exec.line().await?;
+        if line.contains("kubectl-mariadb: done") {
+            return Some(dump);
+        }
+        if line.starts_with(char::is_lowercase) {
+            dump.push_str(line.trim_end_matches(&delimiter));
+        }
     }
 }
 

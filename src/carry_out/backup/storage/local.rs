@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use async_trait::async_trait;
 use jiff::Timestamp;
 
-use crate::model::backup::{Stored, method_by_name, readable};
+use crate::carry_out::backup::foreign::{folder_size, is_backup_folder, method_by_content};
+use crate::model::backup::{Backup, Stored, method_by_name, readable};
 
 use super::{
     Checksum, Counted, FileWriter, Hasher, Storage, StorageError, description_path,
@@ -54,6 +55,21 @@ impl Storage for LocalStorage {
             )?),
         };
         Ok(Some(Stored { backup, ..file }))
+    }
+
+    async fn describe(&self, path: &str) -> Result<Backup, StorageError> {
+        let file = self.get(path).await?;
+        if file.backup.is_some() || file.is_cut {
+            return file.described().map_err(StorageError::Unusable);
+        }
+
+        let method = method_by_content(Path::new(path)).map_err(read_error(path))?;
+        let method = method.ok_or_else(|| {
+            StorageError::Unusable(format!(
+                "{path} is neither a dump in SQL nor a backup of mariadb-backup"
+            ))
+        })?;
+        Ok(Backup::foreign(method, file.modified, file.size_bytes))
     }
 
     async fn read(&self, path: &str, sink: &mut dyn Write) -> Result<Checksum, StorageError> {
@@ -197,13 +213,15 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 fn stat(path: &Path, name: String) -> io::Result<Stored> {
     let metadata = fs::metadata(path)?;
-    if metadata.is_dir() {
-        return Err(io::ErrorKind::IsADirectory.into());
-    }
+    let size = match metadata.is_dir() {
+        true if is_backup_folder(path) => folder_size(path)?,
+        true => return Err(io::ErrorKind::IsADirectory.into()),
+        false => metadata.len(),
+    };
     let modified = Timestamp::try_from(metadata.modified()?)
         .and_then(|time| Timestamp::from_second(time.as_second()))
         .map_err(io::Error::other)?;
-    Ok(Stored::new(name, metadata.len(), modified))
+    Ok(Stored::new(name, size, modified))
 }
 
 fn list_files(folder: &str) -> io::Result<Vec<Stored>> {
