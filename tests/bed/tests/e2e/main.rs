@@ -13,6 +13,7 @@ mod contract;
 mod copies;
 mod disturbed;
 mod documents;
+mod exactness;
 mod failover;
 mod folders;
 mod grastate;

@@ -7,6 +7,7 @@ use crate::apart;
 use crate::copies;
 use crate::disturbed;
 use crate::documents;
+use crate::exactness;
 use crate::failover;
 use crate::grastate;
 use crate::groups::Group;
@@ -33,6 +34,14 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
     groups.extend(volume_groups(one, other));
     groups.extend(backups(other));
     groups.extend(restores(one, other));
+    groups.push(group(
+        Shape::new(Kind::Single, other),
+        &[(
+            "exactness::floats_and_accounts",
+            KEEPS,
+            exactness::floats_and_accounts,
+        )],
+    ));
     groups.extend([
         group(
             Shape::new(Kind::Replication, Version::V10_11),
