@@ -79,8 +79,8 @@ impl CatalogReader {
             .await?;
         let folders = self
             .select(
-                "DISTINCT SUBSTRING(TABLE_SCHEMA, 10) FROM information_schema.TABLES \
-                 WHERE LEFT(TABLE_SCHEMA, 9) = '#mysql50#'",
+                "SUBSTRING(SCHEMA_NAME, 10) FROM information_schema.SCHEMATA \
+                 WHERE SCHEMA_NAME RLIKE '^#mysql50#[^.]' AND SCHEMA_NAME <> '#mysql50#lost+found'",
             )
             .await?;
 

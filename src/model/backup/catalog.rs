@@ -37,7 +37,7 @@ impl fmt::Display for QualifiedName {
 pub struct Catalog {
     pub tables: Vec<CatalogTable>,
     pub events: Vec<CatalogEvent>,
-    /// Folders with files of tables whose names no database can have, such as `shop.bak`.
+    /// Folders whose names no database can have, such as `shop.bak`.
     pub copied_folders: Vec<String>,
     /// `event_scheduler=DISABLED`: the server rejects every statement about events.
     pub hides_events: bool,
