@@ -96,6 +96,9 @@ fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Ex
             verb: BackupVerb::Create(args),
         }) => commands::backup::create(request, args, process, printer),
         Verb::Backup(BackupArgs {
+            verb: BackupVerb::Schedule(args),
+        }) => commands::backup::schedule(request, args, process, printer),
+        Verb::Backup(BackupArgs {
             verb: BackupVerb::List(args),
         }) => commands::backup::list(request, args, process, printer),
         Verb::Backup(BackupArgs {

@@ -3,6 +3,7 @@
 mod support;
 
 mod backup;
+mod backup_schedule;
 mod complete;
 mod connect;
 mod contract;

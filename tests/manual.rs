@@ -13,11 +13,11 @@ use crate::permissions::{
     controlled, crashed, diverged, fleet, hangs, led_by_another, operated, replicating, scaled_in,
     without_node,
 };
-use crate::screens;
 use crate::support::program::{Run, run_quickly, start};
 use crate::support::server::{Answer, Server};
 use crate::support::world::client::Reply;
 use crate::support::world::{Cluster, Shared, World};
+use crate::{backup_schedule, screens};
 
 /// The simulated cluster of an example, and what was done before.
 struct Scene {
@@ -48,6 +48,7 @@ const fn after(
 
 const BACKUP: &str = "backup create db --to db.sql";
 const ON_PVC: &str = "backup create db --to pvc/backups/monday --method physical";
+const SCHEDULE: &str = "backup schedule db --cron @daily --to pvc/nightly --size 20Gi --keep 14d";
 /// Its command is killed in the middle.
 const KILLED: &str = "killed: stop db";
 
@@ -105,6 +106,12 @@ const SCENES: &[Scene] = &[
     scene("rebuild db-2", controlled),
     scene("rebuild db-2 --new-volume", without_node),
     scene(BACKUP, replicating),
+    scene(SCHEDULE, backup_schedule::replicating),
+    after(
+        &[SCHEDULE],
+        "backup schedule db --remove",
+        backup_schedule::replicating,
+    ),
     scene(ON_PVC, replicating),
     after(&[ON_PVC], "backup list pvc/backups", replicating),
     after(&[ON_PVC], "backup list pvc/backups -o name", replicating),

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use futures::stream::{self, StreamExt as _};
 use serde_json::json;
 
+use crate::backup_schedule;
 use crate::support::cuts::is_exhaustive;
 use crate::support::permission::Permission;
 use crate::support::program::{run_quickly, start};
@@ -207,6 +208,16 @@ const UPGRADE: &[&str] = &["upgrade", "db", "--image", "mariadb:11.8.9", "--yes"
 const FILE: &str = "FILE";
 const SNAPSHOT: &[&str] = &["backup", "create", "db", "--to", "volumesnapshot/a"];
 const BACKUP: &[&str] = &["backup", "create", "db", "--to", FILE];
+const SCHEDULE: &[&str] = &[
+    "backup",
+    "schedule",
+    "db",
+    "--cron=@daily",
+    "--to=pvc/nightly",
+    "--size=1Gi",
+    "--keep=7",
+    "--yes",
+];
 const SUSPEND: &[&str] = &["suspend", "db", "--yes"];
 
 /// Every command that sends requests to the API server.
@@ -363,6 +374,23 @@ const COMMANDS: &[Command] = &[
         &["backup", "list", "volumesnapshot/"],
         replicating,
     ),
+    Command::new(
+        "backup schedule NAME",
+        SCHEDULE,
+        backup_schedule::replicating,
+    ),
+    Command::new(
+        "backup schedule NAME (a change)",
+        SCHEDULE,
+        backup_schedule::replicating,
+    )
+    .after(SCHEDULE),
+    Command::new(
+        "backup schedule NAME --remove",
+        &["backup", "schedule", "db", "--remove", "--yes"],
+        backup_schedule::replicating,
+    )
+    .after(SCHEDULE),
     Command::new("backup show NAME", &["backup", "show", "db"], replicating),
     Command::new(
         "backup list pvc/NAME",

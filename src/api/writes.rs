@@ -175,6 +175,20 @@ pub async fn read_all(api: &Api, what: Resource, namespace: &str) -> Result<Vec<
     .await?)
 }
 
+/// The objects of a kind that a label selector selects.
+///
+/// # Errors
+/// As [`read_all`].
+pub async fn read_labelled(
+    api: &Api,
+    what: Resource,
+    namespace: &str,
+    selector: &str,
+) -> Result<Vec<Value>, Denied> {
+    let params = ListParams::default().labels(selector);
+    Ok(list(api, &what.ask("list", namespace, None), params).await?)
+}
+
 /// The current state of one pod.
 ///
 /// # Errors

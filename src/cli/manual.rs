@@ -230,6 +230,24 @@ pub const PAGES: &[ManualPage] = &[
         exits: CHANGES,
     },
     ManualPage {
+        command: "backup schedule",
+        examples: &[
+            (
+                "A backup every night on a new PVC, kept for two weeks",
+                "backup schedule db --cron @daily --to pvc/nightly --size 20Gi --keep 14d",
+            ),
+            (
+                "The manifests for a Git repository",
+                "backup schedule db --cron @daily --to pvc/backups --keep 7 --dry-run -o yaml",
+            ),
+            (
+                "Remove the schedule, and keep its backups",
+                "backup schedule db --remove",
+            ),
+        ],
+        exits: CHANGES,
+    },
+    ManualPage {
         command: "backup list",
         examples: &[
             (

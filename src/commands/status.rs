@@ -68,6 +68,9 @@ pub fn run(
         // The table of several clusters prints no commands.
         if let [only] = fleet.clusters.as_mut_slice() {
             observe::nodes_of_waiting_pods(&api, only, depth).await;
+            only.objects.scheduled_backup =
+                observe::cron_jobs::last_scheduled_backup(&api, &only.target, depth.pod_timeout)
+                    .await;
         }
         fleet
             .unmade

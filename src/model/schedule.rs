@@ -2,6 +2,15 @@
 
 use jiff::Timestamp;
 
+/// On the objects of `backup schedule`: the name of the schedule.
+pub const SCHEDULE_LABEL: &str = "kubectl-mariadb/backup-schedule";
+/// On the same objects: the name of the cluster.
+pub const CLUSTER_LABEL: &str = "kubectl-mariadb/backup-of";
+/// On its CronJobs: the argument for `backup list`.
+pub const STORAGE_ANNOTATION: &str = "kubectl-mariadb/storage";
+/// On the CronJob that copies binary logs.
+pub const LOGS_ANNOTATION: &str = "kubectl-mariadb/copies-logs";
+
 /// A CronJob that runs a backup program, and names the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupCronJob {
@@ -14,6 +23,8 @@ pub struct BackupCronJob {
     pub last_success: Option<Timestamp>,
     /// `pvc/NAME` of the first PVC that it mounts.
     pub storage: Option<String>,
+    /// It copies binary logs, and makes no backups.
+    pub copies_logs: bool,
 }
 
 /// Whether more than two intervals of the schedule have passed.

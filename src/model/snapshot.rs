@@ -60,6 +60,9 @@ pub struct Objects {
     /// The server that this program promoted last. `None`: the journal names none, or was not read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded_primary: Option<Ordinal>,
+    /// The last success of the CronJobs of `backup schedule`. Only `status` of one cluster reads it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheduled_backup: Option<Box<LastBackup>>,
 }
 
 const fn not_asked() -> Fact<Undertaking> {
@@ -81,7 +84,7 @@ pub struct Member {
 }
 
 impl Snapshot {
-    /// The newest backup: recorded by this program, or made by mariadb-operator.
+    /// The newest backup: recorded by this program, or made by a schedule or by mariadb-operator.
     #[must_use]
     pub fn last_backup(&self) -> Option<LastBackup> {
         let recorded = self
@@ -110,7 +113,11 @@ impl Snapshot {
                 description: None,
             })
         });
-        succeeded.chain(recorded).max_by_key(|backup| backup.as_of)
+        let scheduled = self.objects.scheduled_backup.as_deref().cloned();
+        succeeded
+            .chain(scheduled)
+            .chain(recorded)
+            .max_by_key(|backup| backup.as_of)
     }
 
     /// The pod name of an ordinal.

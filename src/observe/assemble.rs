@@ -47,6 +47,7 @@ pub fn snapshot(set: StatefulSet, pods: Vec<Pod>, taken: Timestamp) -> Snapshot 
             manager: Manager::of(&set, Fact::Unknown(Why::NotAsked)),
             undertaking: Fact::Unknown(Why::NotAsked),
             recorded_primary: None,
+            scheduled_backup: None,
             stateful_set: set,
         },
         members,

@@ -1,11 +1,16 @@
-//! CronJobs that back up a cluster. They are recognized by their text: a script in a ConfigMap or an image is not read.
+//! CronJobs that back up a cluster. Those of other tools are recognized by their text: a script in a ConfigMap or an image is not read.
+
+use std::time::Duration;
 
 use serde_json::Value;
+use tokio::time::timeout;
 
 use crate::api::Api;
-use crate::api::writes::{Resource, read_all};
+use crate::api::writes::{Resource, read_all, read_labelled};
+use crate::model::backup::{LastBackup, Method};
 use crate::model::fact::{Fact, Why};
-use crate::model::schedule::BackupCronJob;
+use crate::model::names::Target;
+use crate::model::schedule::{BackupCronJob, CLUSTER_LABEL, LOGS_ANNOTATION, STORAGE_ANNOTATION};
 use crate::model::snapshot::Snapshot;
 
 /// Without those of mariadb-operator, which its own objects describe.
@@ -31,20 +36,54 @@ pub async fn backup_cron_jobs(api: &Api, seen: &Snapshot) -> Fact<Vec<BackupCron
         .map_err(Why::from);
     found
         .map(|all| {
+            let backs_up_cluster =
+                |object: &&Value| match object["metadata"]["labels"].get(CLUSTER_LABEL) {
+                    Some(cluster) => *cluster == *seen.target.name,
+                    None => looks_like_backup_of(object, &names),
+                };
             all.iter()
-                .filter_map(|object| of_cluster(object, &names))
+                .filter(backs_up_cluster)
+                .filter_map(parse_cron_job)
                 .collect()
         })
         .into()
 }
 
+/// The last success of the CronJobs of `backup schedule`. `None` also if they cannot be read, which
+/// `backup show` reports.
+pub async fn last_scheduled_backup(
+    api: &Api,
+    target: &Target,
+    limit: Duration,
+) -> Option<Box<LastBackup>> {
+    let selector = format!("{CLUSTER_LABEL}={}", target.name);
+    let found = read_labelled(api, Resource::CronJobs, &target.namespace, &selector);
+    let found = timeout(limit, found).await.ok()?;
+    let cron_jobs = found.ok()?.into_iter().filter_map(|it| parse_cron_job(&it));
+
+    let backups = cron_jobs
+        .filter(|it| !it.copies_logs)
+        .filter_map(|cron_job| {
+            Some(LastBackup {
+                place: format!("cronjob/{}", cron_job.name),
+                on: None,
+                method: Method::Logical,
+                as_of: cron_job.last_success?,
+                size_bytes: None,
+                description: None,
+            })
+        });
+    backups.max_by_key(|backup| backup.as_of).map(Box::new)
+}
+
+fn pod_spec(cron_job: &Value) -> &Value {
+    &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+}
+
 /// `names`: of the cluster, its Services and its pods.
-fn of_cluster(object: &Value, names: &[String]) -> Option<BackupCronJob> {
-    let (name, pod) = (
-        object["metadata"]["name"].as_str()?,
-        &object["spec"]["jobTemplate"]["spec"]["template"]["spec"],
-    );
-    let text = format!("{name} {pod}");
+fn looks_like_backup_of(object: &Value, names: &[String]) -> bool {
+    let pod = pod_spec(object);
+    let text = format!("{} {pod}", object["metadata"]["name"]);
     let is_backup = ["backup", "dump"].iter().any(|word| text.contains(word))
         && ["maria", "mysql"].iter().any(|word| text.contains(word));
     let containers = ["containers", "initContainers"]
@@ -61,23 +100,29 @@ fn of_cluster(object: &Value, names: &[String]) -> Option<BackupCronJob> {
             .iter()
             .any(|name| name == word.trim_start_matches("-h"))
     });
-    if !is_backup || !names_it || object["metadata"]["ownerReferences"][0]["kind"] == "Backup" {
-        return None;
-    }
+
+    is_backup && names_it && object["metadata"]["ownerReferences"][0]["kind"] != "Backup"
+}
+
+fn parse_cron_job(object: &Value) -> Option<BackupCronJob> {
+    let annotations = &object["metadata"]["annotations"];
     let time = |path: &str| object.pointer(path)?.as_str()?.parse().ok();
-    let claim = pod["volumes"]
+    let claim = pod_spec(object)["volumes"]
         .as_array()
         .into_iter()
         .flatten()
         .find_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
+    let storage = annotations[STORAGE_ANNOTATION].as_str().map(str::to_owned);
+
     Some(BackupCronJob {
-        name: name.to_owned(),
+        name: object["metadata"]["name"].as_str()?.to_owned(),
         cron: object["spec"]["schedule"].as_str()?.to_owned(),
         suspended: object["spec"]["suspend"] == true,
         running: !object["status"]["active"][0].is_null(),
         created: time("/metadata/creationTimestamp"),
         last_scheduled: time("/status/lastScheduleTime"),
         last_success: time("/status/lastSuccessfulTime"),
-        storage: claim.map(|claim| format!("pvc/{claim}")),
+        storage: storage.or_else(|| claim.map(|claim| format!("pvc/{claim}"))),
+        copies_logs: annotations[LOGS_ANNOTATION] == "true",
     })
 }

@@ -25,7 +25,7 @@ mod outside;
 mod server;
 mod unmade;
 
-use futures::future::{join, join4, try_join};
+use futures::future::{join, join3, join4, try_join};
 
 use crate::api::Api;
 use crate::api::objects::{Pods, Scope, get_stateful_set, list_pods};
@@ -85,10 +85,13 @@ pub async fn found(api: &Api, name: &TargetName, depth: Depth) -> Result<Found, 
         name: name.name().to_owned(),
     };
     let journals = Journals::list(api, Scope::Namespace(&target.namespace), depth.pod_timeout);
-    let (found, journals) = join(Box::pin(observe_one(api, &target, depth)), journals).await;
+    let scheduled = cron_jobs::last_scheduled_backup(api, &target, depth.pod_timeout);
+    let observed = Box::pin(observe_one(api, &target, depth));
+    let (found, journals, scheduled) = join3(observed, journals, scheduled).await;
     let mut found = found?;
     if let Found::Cluster(seen) = &mut found {
         journals.share(seen);
+        seen.objects.scheduled_backup = scheduled;
         Box::pin(nodes_of_waiting_pods(api, seen, depth)).await;
     }
     match (&found, name) {

@@ -61,6 +61,8 @@ pub struct ScheduleStatus {
     pub state: &'static str,
     /// Why it has failed, or is late.
     pub problem: Option<String>,
+    /// It copies binary logs, and makes no backups.
+    pub copies_logs: bool,
 }
 
 impl From<Schedule> for ScheduleStatus {
@@ -71,6 +73,7 @@ impl From<Schedule> for ScheduleStatus {
             storage,
             last_success,
             state,
+            copies_logs,
         }: Schedule,
     ) -> Self {
         let (state, problem) = match state {
@@ -88,6 +91,7 @@ impl From<Schedule> for ScheduleStatus {
             last_success,
             state,
             problem,
+            copies_logs,
         }
     }
 }
@@ -184,6 +188,7 @@ impl BackupSummary {
         let scheduled = self
             .schedules
             .iter()
+            .filter(|schedule| !schedule.copies_logs)
             .filter_map(|schedule| Some((schedule.last_success?, schedule.object.as_str())));
         scheduled
             .chain(

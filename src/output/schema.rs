@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::Screen;
 use super::backup::{BackupList, RanBackup, StoredBackup};
+use super::backup_schedule::ScheduleChange;
 use super::backup_status::BackupSummary;
 use super::can_stop::CanStop;
 use super::errant::SavedTransactions;
@@ -33,8 +34,12 @@ fn schema<T: JsonSchema>(kind: &str) -> Value {
     schema
 }
 
-fn all() -> [(&'static str, Value); 26] {
-    [
+fn all() -> Vec<(&'static str, Value)> {
+    vec![
+        (
+            ScheduleChange::KIND,
+            schema::<ScheduleChange>(ScheduleChange::KIND),
+        ),
         (
             BackupSummary::KIND,
             schema::<BackupSummary>(BackupSummary::KIND),

@@ -6,6 +6,7 @@ mod drill_input;
 mod dump_script;
 pub mod errant;
 pub mod foreign;
+pub mod job;
 pub mod loader;
 mod make;
 pub mod operated;
@@ -14,6 +15,7 @@ pub mod reader;
 mod replace;
 mod replay;
 mod restore;
+pub mod schedule;
 mod schemas;
 pub mod storage;
 

@@ -1,19 +1,21 @@
-//! Backups that mariadb-operator makes: started now, as one of its objects describes them.
+//! Backups that mariadb-operator makes now, as one of its objects describes them.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::job::{JobError, Jobs, START_TIMEOUT, has_ended, is_owned_by, metadata};
 use crate::api::Api;
-use crate::api::objects::{Scope, list_backup_runs, list_backups};
-use crate::api::writes::{Denied, Resource, create, delete, read};
-use crate::model::fact::{Fact, Why};
+use crate::api::objects::{Scope, list_backups};
+use crate::api::writes::{Denied, Resource, create, delete, merge, patch, read, read_labelled};
+use crate::decide::schedules::on_demand::{
+    COPY_LABEL, SNAPSHOT_OWNER_LABEL, Trigger, first_backup_object, temporary_copy, trigger_for,
+};
+use crate::decide::schedules::{job_from_cron_job, manual_job_name};
+use crate::model::fact::Why;
 use crate::model::names::Target;
-use crate::model::operator::{ApiGroup, BackupKind, BackupRun, RunEnd};
-
-/// How long the operator may take to begin.
-const BEGINS: Duration = Duration::from_secs(60);
+use crate::model::operator::{ApiGroup, BackupKind};
 
 /// An object of mariadb-operator that describes a backup.
 pub struct Description<'a> {
@@ -25,240 +27,296 @@ pub struct Description<'a> {
 }
 
 impl Description<'_> {
-    const fn resource(&self) -> Resource {
-        Resource::Backups(self.group, self.kind)
-    }
-
-    fn words(&self) -> String {
-        format!("{} {}", self.kind.name(), self.name)
-    }
-
-    /// Makes one backup, and returns the name of its Job: a snapshot has none. `stamp`: makes that name unique.
+    /// Makes one backup, and returns the name of its Job: a snapshot has none. The object is created
+    /// if there is none. `stamp`: the current time in digits.
     ///
     /// # Errors
     /// It was not begun, or it failed.
     pub async fn run(
         &self,
         stamp: &str,
-        check: Duration,
-        mut told: impl FnMut(&str),
-    ) -> Result<Option<String>, Why> {
-        let (api, namespace) = (self.api, self.target.namespace.as_str());
-        let object = read(api, self.resource(), namespace, self.name)
-            .await
-            .map_err(|denied| match denied {
-                Denied::Gone => Why::Failed(format!(
-                    "there is no {} in namespace {namespace}",
-                    self.words()
-                )),
-                denied => denied.into(),
-            })?;
-        if object["spec"]["mariaDbRef"]["name"] != self.target.name.as_str() {
-            let other = object["spec"]["mariaDbRef"]["name"]
-                .as_str()
-                .unwrap_or("another cluster");
-            return Err(Why::Failed(format!(
-                "{} is for {other}, and not for {}",
-                self.words(),
-                self.target.name
-            )));
-        }
-        let name = format!("{}-{stamp}", self.name);
-        // The operator gives a scheduled dump to a CronJob. Physical backups it schedules itself.
-        if self.kind == BackupKind::Logical && !object["spec"]["schedule"].is_null() {
-            let cron = read(api, Resource::CronJobs, namespace, self.name).await?;
-            create(api, Resource::Jobs, namespace, &job(&cron, &name), false).await?;
-            return self.ended(&name, None, check, &mut told).await.map(Some);
-        }
-        let copy = self.copy(&object, &name).await?;
-        let made = create(api, self.resource(), namespace, &copy, false).await?;
-        if !object["spec"]["storage"]["volumeSnapshot"].is_null() {
-            return self
-                .snapshot_ended(&name, made["metadata"]["uid"].as_str(), check)
-                .await
-                .map(|()| None);
-        }
-        self.ended(&name, made["metadata"]["uid"].as_str(), check, &mut told)
-            .await
-            .map(Some)
-    }
-
-    /// The same backup without a schedule, on the same volume.
-    async fn copy(&self, object: &Value, name: &str) -> Result<Value, Why> {
-        let mut spec = object["spec"].clone();
-        if let Some(spec) = spec.as_object_mut() {
-            spec.remove("schedule");
-        }
-        // A PVC that the operator creates has the name of the object.
-        let claim = &object["spec"]["storage"]["persistentVolumeClaim"];
-        if !claim.is_null() {
-            match read(
-                self.api,
-                Resource::Claims,
-                &self.target.namespace,
-                self.name,
-            )
-            .await
-            {
-                Ok(_) => {
-                    spec["storage"] =
-                        json!({"volume": {"persistentVolumeClaim": {"claimName": self.name}}});
-                }
-                Err(Denied::Gone) => {}
-                Err(denied) => return Err(denied.into()),
-            }
-        }
-        Ok(json!({
-            "apiVersion": object["apiVersion"], "kind": object["kind"],
-            "metadata": {"name": name, "labels": {"app.kubernetes.io/managed-by": "kubectl-mariadb"}}, "spec": spec,
-        }))
-    }
-
-    /// Waits for the end of the Job. `uid`: of the object that was created for it.
-    async fn ended(
-        &self,
-        name: &str,
-        uid: Option<&str>,
-        check: Duration,
-        told: &mut impl FnMut(&str),
-    ) -> Result<String, Why> {
-        let (began, mut running, mut failed) = (Instant::now(), None, 0);
-        loop {
-            match self.run_of(name).await? {
-                Some(BackupRun {
-                    job,
-                    end: RunEnd::Succeeded { .. },
-                    ..
-                }) => return Ok(job),
-                Some(BackupRun {
-                    job,
-                    end: RunEnd::Failed { why, .. },
-                    ..
-                }) => {
-                    return Err(Why::Failed(format!("the Job {job} failed: {why}")));
-                }
-                Some(BackupRun { job, .. }) => {
-                    if running.replace(job.clone()).is_none() {
-                        told(&format!("the Job {job} is running"));
-                    }
-                    let found = read(self.api, Resource::Jobs, &self.target.namespace, &job)
-                        .await
-                        .unwrap_or_default();
-                    let attempts = found["status"]["failed"].as_u64().unwrap_or_default();
-                    if attempts > failed {
-                        failed = attempts;
-                        told(&format!(
-                            "attempt {attempts} failed, and Kubernetes repeats it; its output: `kubectl logs job/{job} --all-containers`"
-                        ));
-                    }
-                }
-                None if running.is_some() => {
-                    return Err(Why::Failed(format!("the Job of {name} was deleted")));
-                }
-                None if began.elapsed() > BEGINS => return Err(self.not_begun(name, uid).await),
-                None => {}
-            }
-            sleep(check).await;
-        }
-    }
-
-    /// Only the condition of the object shows how a snapshot ends.
-    async fn snapshot_ended(
-        &self,
-        name: &str,
-        uid: Option<&str>,
-        check: Duration,
-    ) -> Result<(), Why> {
-        let began = Instant::now();
-        loop {
-            let found = list_backups(
-                self.api,
-                self.group,
-                self.kind,
-                Scope::Namespace(&self.target.namespace),
-            )
-            .await;
-            let mut all = found
-                .known()
-                .map_err(Clone::clone)?
-                .values()
-                .flatten()
-                .map(|(_, backup)| backup);
-            let backup = all
-                .find(|backup| backup.name == name)
-                .ok_or_else(|| Why::Failed(format!("{name} was deleted")))?;
-            match backup.last_failure() {
-                Some((_, why)) => return Err(Why::Failed(why)),
-                None if backup.last_success().is_some() => return Ok(()),
-                None if backup.last_scheduled.is_none() && began.elapsed() > BEGINS => {
-                    return Err(self.not_begun(name, uid).await);
-                }
-                None => sleep(check).await,
-            }
-        }
-    }
-
-    async fn run_of(&self, name: &str) -> Result<Option<BackupRun>, Why> {
-        let runs = match list_backup_runs(self.api, Scope::Namespace(&self.target.namespace)).await
-        {
-            Fact::Known(runs) => runs,
-            Fact::Unknown(why) => return Err(why),
+        check_interval: Duration,
+        mut report_progress: impl FnMut(&str),
+    ) -> Result<Option<String>, JobError> {
+        let run = OperatorRun {
+            object: self,
+            jobs: Jobs {
+                api: self.api,
+                namespace: &self.target.namespace,
+                check_interval,
+            },
+            resource: Resource::Backups(self.group, self.kind),
+            stamp,
         };
-        let is_its = |run: &BackupRun| {
-            run.job == name
-                || run
-                    .job
-                    .strip_prefix(name)
-                    .is_some_and(|rest| rest.starts_with('-'))
-        };
-        Ok(runs
-            .into_values()
-            .flatten()
-            .map(|(_, run)| run)
-            .find(is_its))
-    }
-
-    /// The reason of the operator. What it has not begun must not begin later.
-    async fn not_begun(&self, name: &str, uid: Option<&str>) -> Why {
-        let namespace = &self.target.namespace;
-        let object = read(self.api, self.resource(), namespace, name)
-            .await
-            .unwrap_or_default();
-        let conditions = object["status"]["conditions"]
-            .as_array()
-            .into_iter()
-            .flatten();
-        let says = conditions
-            .filter_map(|condition| condition["message"].as_str())
-            .next_back()
-            .unwrap_or("it gives no reason");
-        if let Some(uid) = uid {
-            let _ = delete(self.api, self.resource(), namespace, name, uid, false).await;
+        match run.jobs.find(run.resource, self.name).await? {
+            Some(object) => run.repeat(&object, &mut report_progress).await,
+            None => run.create_object(&mut report_progress).await.map(Some),
         }
-        Why::Failed(format!(
-            "mariadb-operator has not begun it within {} s: {says}",
-            BEGINS.as_secs()
-        ))
     }
 }
 
-/// A Job as the CronJob would create it, like `kubectl create job --from`.
-fn job(cron: &Value, name: &str) -> Value {
-    let template = &cron["spec"]["jobTemplate"];
-    let mut metadata =
-        json!({"name": name, "annotations": {"cronjob.kubernetes.io/instantiate": "manual"}});
-    for field in ["labels", "annotations"] {
-        for (key, value) in template["metadata"][field]
-            .as_object()
-            .into_iter()
-            .flatten()
+struct OperatorRun<'a> {
+    object: &'a Description<'a>,
+    jobs: Jobs<'a>,
+    resource: Resource,
+    stamp: &'a str,
+}
+
+impl OperatorRun<'_> {
+    async fn create(&self, resource: Resource, object: &Value) -> Result<Value, Denied> {
+        create(self.jobs.api, resource, self.jobs.namespace, object, false).await
+    }
+
+    async fn delete(&self, resource: Resource, object: &Value) -> Result<(), Denied> {
+        let (name, uid) = (metadata(object, "name"), metadata(object, "uid"));
+        match delete(
+            self.jobs.api,
+            resource,
+            self.jobs.namespace,
+            name,
+            uid,
+            false,
+        )
+        .await
         {
-            metadata[field][key] = value.clone();
+            Err(Denied::Gone) => Ok(()),
+            result => result,
         }
     }
-    let owner = &cron["metadata"];
-    metadata["ownerReferences"] = json!([
-        {"apiVersion": "batch/v1", "kind": "CronJob", "name": owner["name"], "uid": owner["uid"], "controller": true}
-    ]);
-    json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": template["spec"]})
+
+    /// Creates the object without a schedule, which makes the operator run it once.
+    async fn create_object(&self, report: &mut impl FnMut(&str)) -> Result<String, JobError> {
+        let Description {
+            api,
+            group,
+            kind,
+            target,
+            name,
+        } = *self.object;
+        let mariadb = read(
+            api,
+            Resource::MariaDbs(group),
+            &target.namespace,
+            &target.name,
+        )
+        .await?;
+        let object = first_backup_object(kind, name, &mariadb);
+        let object = self.create(self.resource, &object).await?;
+        report(&format!(
+            "created {} {name}, which stores its backups in pvc/{name}",
+            kind.name()
+        ));
+
+        let job = self.jobs.await_created(self.resource, &object, &[]).await;
+        if let Err(JobError::NotStarted(_)) = job {
+            // What the operator has not begun must not begin later.
+            self.delete(self.resource, &object).await?;
+        }
+        self.await_job(job?, report).await
+    }
+
+    async fn repeat(
+        &self,
+        object: &Value,
+        report: &mut impl FnMut(&str),
+    ) -> Result<Option<String>, JobError> {
+        let cluster = &self.object.target.name;
+        let owner = object["spec"]["mariaDbRef"]["name"].as_str();
+        if owner != Some(cluster) {
+            return Err(JobError::OtherCluster {
+                object: format!("{} {}", self.object.kind.name(), self.object.name),
+                owner: owner.unwrap_or("another cluster").to_owned(),
+                cluster: cluster.clone(),
+            });
+        }
+
+        let job = match trigger_for(self.object.kind, object) {
+            Trigger::JobFromCronJob => self.start_from_cron_job(object).await?,
+            Trigger::DeleteJob => self.start_by_deleting_job(object, report).await?,
+            Trigger::OnDemand if self.supports_on_demand(object).await => {
+                self.start_on_demand(object).await?
+            }
+            Trigger::OnDemand | Trigger::Copy => return self.run_copy(object, report).await,
+        };
+        self.await_job(job, report).await.map(Some)
+    }
+
+    async fn await_job(
+        &self,
+        job: String,
+        report: &mut impl FnMut(&str),
+    ) -> Result<String, JobError> {
+        self.jobs.await_success(&job, report).await?;
+        Ok(job)
+    }
+
+    async fn start_from_cron_job(&self, object: &Value) -> Result<String, JobError> {
+        let began = Instant::now();
+        while began.elapsed() < START_TIMEOUT {
+            let cron_job = self.jobs.find(Resource::CronJobs, self.object.name).await?;
+            if let Some(cron_job) = cron_job.filter(|it| is_owned_by(it, object)) {
+                let name = manual_job_name(self.object.name, self.stamp);
+                self.create(Resource::Jobs, &job_from_cron_job(&cron_job, &name))
+                    .await?;
+                return Ok(name);
+            }
+            sleep(self.jobs.check_interval).await;
+        }
+        Err(self.jobs.explain_not_started(self.resource, object).await)
+    }
+
+    async fn start_by_deleting_job(
+        &self,
+        object: &Value,
+        report: &mut impl FnMut(&str),
+    ) -> Result<String, JobError> {
+        let earlier = self.jobs.owned_by(object).await?;
+        for job in &earlier {
+            if !has_ended(job) {
+                // It may have begun before the last commit, so another one follows.
+                let ended = self.jobs.await_success(metadata(job, "name"), report).await;
+                if let Err(JobError::Api(denied)) = ended {
+                    return Err(denied.into());
+                }
+            }
+            self.delete(Resource::Jobs, job).await?;
+        }
+        self.jobs
+            .await_created(self.resource, object, &earlier)
+            .await
+    }
+
+    async fn request_on_demand(&self, object: &Value, dry_run: bool) -> Result<Value, Denied> {
+        let operations = json!([
+            {"op": "test", "path": "/metadata/uid", "value": metadata(object, "uid")},
+            {"op": "add", "path": "/spec/schedule/onDemand", "value": self.stamp},
+        ]);
+        let Jobs { api, namespace, .. } = self.jobs;
+        patch(
+            api,
+            self.resource,
+            namespace,
+            self.object.name,
+            &operations,
+            dry_run,
+        )
+        .await
+    }
+
+    /// The API server drops a field that the CRD does not have.
+    async fn supports_on_demand(&self, object: &Value) -> bool {
+        let patched = self.request_on_demand(object, true).await;
+        patched.is_ok_and(|patched| patched["spec"]["schedule"]["onDemand"] == self.stamp)
+    }
+
+    async fn start_on_demand(&self, object: &Value) -> Result<String, JobError> {
+        let earlier = self.jobs.owned_by(object).await?;
+        self.request_on_demand(object, false).await?;
+        self.jobs
+            .await_created(self.resource, object, &earlier)
+            .await
+    }
+
+    /// Runs a copy without a schedule, and deletes it with its Job and its staging PVC.
+    async fn run_copy(
+        &self,
+        object: &Value,
+        report: &mut impl FnMut(&str),
+    ) -> Result<Option<String>, JobError> {
+        self.delete_leftover_copies().await?;
+        let (copy, claim) = temporary_copy(object, self.stamp);
+        if let Some(claim) = claim
+            && self
+                .jobs
+                .find(Resource::Claims, self.object.name)
+                .await?
+                .is_none()
+        {
+            self.create(Resource::Claims, &claim).await?;
+        }
+        let copy = self.create(self.resource, &copy).await?;
+
+        let result = if object["spec"]["storage"]["volumeSnapshot"].is_null() {
+            match self.jobs.await_created(self.resource, &copy, &[]).await {
+                Ok(job) => self.await_job(job, report).await.map(Some),
+                Err(error) => Err(error),
+            }
+        } else {
+            self.await_snapshot(&copy).await.map(|()| None)
+        };
+
+        // After a failed request the backup may still be running.
+        if !matches!(result, Err(JobError::Api(_)))
+            && let Err(denied) = self.delete_copy(&copy).await
+        {
+            let name = metadata(&copy, "name");
+            report(&format!(
+                "the temporary copy {name} was not deleted: {}",
+                Why::from(denied)
+            ));
+        }
+        result
+    }
+
+    /// Those of interrupted commands.
+    async fn delete_leftover_copies(&self) -> Result<(), Denied> {
+        let Jobs { api, namespace, .. } = self.jobs;
+        let selector = format!("{COPY_LABEL}={}", self.object.name);
+        for copy in read_labelled(api, self.resource, namespace, &selector).await? {
+            if copy["status"]["conditions"][0]["status"] == "True" {
+                self.delete_copy(&copy).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Its snapshot passes to the original, whose retention then applies to it.
+    async fn delete_copy(&self, copy: &Value) -> Result<(), Denied> {
+        let Jobs { api, namespace, .. } = self.jobs;
+        if !copy["spec"]["storage"]["volumeSnapshot"].is_null() {
+            let selector = format!("{SNAPSHOT_OWNER_LABEL}={}", metadata(copy, "name"));
+            let relabel = json!({"metadata": {"labels": {SNAPSHOT_OWNER_LABEL: self.object.name}}});
+            let snapshots = read_labelled(api, Resource::VolumeSnapshots, namespace, &selector);
+            let snapshots = snapshots.await?;
+            // Without its snapshot, the copy would take another one.
+            self.delete(self.resource, copy).await?;
+            for snapshot in snapshots {
+                let name = metadata(&snapshot, "name");
+                merge(api, Resource::VolumeSnapshots, namespace, name, &relabel).await?;
+            }
+            return Ok(());
+        }
+        self.delete(self.resource, copy).await
+    }
+
+    /// Only the condition of the object shows how a snapshot ends.
+    async fn await_snapshot(&self, copy: &Value) -> Result<(), JobError> {
+        let Description {
+            api, group, kind, ..
+        } = *self.object;
+        let name = metadata(copy, "name");
+        let began = Instant::now();
+        loop {
+            let listed =
+                list_backups(api, group, kind, Scope::Namespace(self.jobs.namespace)).await;
+            let listed = listed.known().map_err(|why| match why {
+                Why::Forbidden(permission) => Denied::Forbidden(permission.clone()),
+                why => Denied::Undone(why.to_string()),
+            })?;
+            let mut backups = listed.values().flatten().map(|(_, backup)| backup);
+            let backup = backups.find(|backup| backup.name == name);
+            let backup = backup.ok_or_else(|| JobError::Deleted(name.to_owned()))?;
+
+            if let Some((_, why)) = backup.last_failure() {
+                return Err(JobError::Snapshot(why));
+            }
+            if backup.last_success().is_some() {
+                return Ok(());
+            }
+            if backup.last_scheduled.is_none() && began.elapsed() > START_TIMEOUT {
+                return Err(self.jobs.explain_not_started(self.resource, copy).await);
+            }
+            sleep(self.jobs.check_interval).await;
+        }
+    }
 }

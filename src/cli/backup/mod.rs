@@ -4,6 +4,7 @@ mod create;
 mod errant;
 mod extract;
 mod list;
+mod schedule;
 mod show;
 mod verify;
 
@@ -20,6 +21,7 @@ pub use create::{BackupMethod, Create};
 pub use errant::SaveErrant;
 pub use extract::Extract;
 pub use list::List;
+pub use schedule::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
 pub use show::ShowArgs;
 pub use verify::{Level, Verify};
 
@@ -39,6 +41,7 @@ pub struct BackupArgs {
 #[derive(Subcommand, Clone, Debug)]
 pub enum BackupVerb {
     Create(Create),
+    Schedule(Box<ScheduleArgs>),
     List(List),
     Show(ShowArgs),
     Verify(Verify),

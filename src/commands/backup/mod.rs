@@ -1,9 +1,11 @@
 //! `backup …`.
 
+mod confirm;
 mod create;
 mod errant;
 mod extract;
 mod near;
+mod schedule;
 mod show;
 mod site;
 mod storages;
@@ -16,6 +18,7 @@ pub(super) use errant::save_errant;
 pub(super) use extract::Extraction;
 pub use extract::extract;
 pub(super) use near::Near;
+pub use schedule::schedule;
 pub use show::show;
 pub(super) use site::Site;
 pub(super) use storages::Storages;

@@ -235,7 +235,7 @@ impl Template<'_> {
         self.assembled(ordinal, kind, pod, &image, container, &[])
     }
 
-    pub(super) fn database(&self) -> Result<&Value, String> {
+    pub(in crate::decide) fn database(&self) -> Result<&Value, String> {
         let name = self.set.layout.container.as_str();
         let database =
             list(&self.template["spec"]["containers"]).find(|container| container["name"] == name);
@@ -378,20 +378,14 @@ impl Template<'_> {
             add_temporary_folder(&mut spec);
         }
 
-        // Labels and annotations that prevent the injection of a service mesh sidecar, with which the pod would never end.
         let labels = json!({
             HELPER_LABEL: kind.name(),
             SET_LABEL: shortened(&self.set.name),
             "app.kubernetes.io/managed-by": "kubectl-mariadb",
-            "sidecar.istio.io/inject": "false",
-            "kuma.io/sidecar-injection": "disabled",
         });
-        let annotations = json!({
-            "sidecar.istio.io/inject": "false",
-            "linkerd.io/inject": "disabled",
-            "consul.hashicorp.com/connect-inject": "false",
-            "kubectl-mariadb/stateful-set": self.set.name,
-        });
+        let annotations = json!({"kubectl-mariadb/stateful-set": self.set.name});
+        let metadata = without_sidecars(labels, annotations);
+        let (labels, annotations) = (&metadata["labels"], &metadata["annotations"]);
         // Not as controller: then it would be a member. The garbage collector deletes it with the StatefulSet.
         let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": self.set.name, "uid": self.set.uid});
         json!({
@@ -408,7 +402,7 @@ impl Template<'_> {
     }
 
     /// The fields of the pod template that a helper keeps: where it may run, and as which user. No affinity between pods, no probes.
-    pub(super) fn pod_spec(&self, pod: Option<&Pod>) -> Value {
+    pub(in crate::decide) fn pod_spec(&self, pod: Option<&Pod>) -> Value {
         const KEPT: [&str; 8] = [
             "nodeSelector",
             "tolerations",
@@ -536,6 +530,17 @@ impl Template<'_> {
             })
             .collect()
     }
+}
+
+/// The metadata of a pod into which no service mesh injects a sidecar, with which it would never end.
+#[must_use]
+pub fn without_sidecars(mut labels: Value, mut annotations: Value) -> Value {
+    labels["sidecar.istio.io/inject"] = json!("false");
+    labels["kuma.io/sidecar-injection"] = json!("disabled");
+    annotations["sidecar.istio.io/inject"] = json!("false");
+    annotations["linkerd.io/inject"] = json!("disabled");
+    annotations["consul.hashicorp.com/connect-inject"] = json!("false");
+    json!({"labels": labels, "annotations": annotations})
 }
 
 /// Mounts an empty volume at `/tmp` of the helper container, unless it has one. The container

@@ -24,7 +24,7 @@ use crate::model::names::Ordinal;
 use crate::model::version::Version;
 
 pub use backups::{BACKUPS, DRILL, DrillVolume, claim_like, claim_size};
-pub use manifest::{CONTAINER, HELPER_LABEL, SET_LABEL, Template, selector};
+pub use manifest::{CONTAINER, HELPER_LABEL, SET_LABEL, Template, selector, without_sidecars};
 pub use plan::{HelperPlan, inspections, inspections_of, recoveries, taken, unread};
 pub use seeder::{Renewal, finished};
 pub use trial::TrialResult;

@@ -55,7 +55,7 @@ fn referred(text: &str) -> Vec<String> {
 }
 
 /// The elements of a list in a manifest, which may be missing.
-pub(super) fn list(value: &Value) -> impl Iterator<Item = &Value> {
+pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 

@@ -287,6 +287,7 @@ pub(crate) fn snapshot(servers: impl IntoIterator<Item = Server>) -> Snapshot {
             manager: Manager::StatefulSet,
             undertaking: Fact::Known(Undertaking::default()),
             recorded_primary: None,
+            scheduled_backup: None,
         },
         members,
         last_starts: BTreeMap::new(),

@@ -104,7 +104,11 @@ impl World {
                 };
                 self.secrets.iter().filter(here).cloned().collect()
             }
-            "cronjobs" => self.backups.cron_jobs.clone(),
+            "cronjobs" => [
+                self.backups.cron_jobs.clone(),
+                self.schedules.all("cronjobs"),
+            ]
+            .concat(),
             "volumesnapshots" => self.backups.snapshots.values().cloned().collect(),
             "configmaps" => self.config_maps.objects(scope),
             "horizontalpodautoscalers" => self.horizontal.clone(),
@@ -150,7 +154,8 @@ impl Shared {
         for cluster in &mut world.clusters {
             cluster.follow_check(&asked, request);
         }
-        if let Some(answer) = restoring::answer(&mut world, &asked, request)
+        if let Some(answer) = super::schedules::answer(&mut world, &asked, request)
+            .or_else(|| restoring::answer(&mut world, &asked, request))
             .or_else(|| volumes::answer(&mut world, &asked, request))
             .or_else(|| init_containers::answer(&asked, request))
         {

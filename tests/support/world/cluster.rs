@@ -43,6 +43,8 @@ pub struct Cluster {
     pub databases: Databases,
     /// Its author wrote it in ways of their own.
     pub habits: Option<Habits>,
+    /// The pod template takes the root password from a Secret.
+    pub has_password_secret: bool,
 }
 
 pub enum Engine {
@@ -209,6 +211,7 @@ impl Cluster {
             init_fails_as: Vec::new(),
             databases: Databases::default(),
             habits: None,
+            has_password_secret: false,
         }
     }
 

@@ -32,6 +32,7 @@ mod restoring;
 pub mod rolling;
 mod sample;
 pub mod scaling;
+mod schedules;
 pub mod seeding;
 pub mod volumes;
 mod watches;
@@ -54,6 +55,7 @@ pub struct World {
     pub secrets: Vec<Value>,
     pub helpers: Helpers,
     pub backups: backups::Backups,
+    pub schedules: schedules::Schedules,
     pub config_maps: ConfigMaps,
     /// `HorizontalPodAutoscaler` objects of the namespace.
     pub horizontal: Vec<Value>,

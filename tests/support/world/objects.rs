@@ -42,6 +42,11 @@ impl Cluster {
                 "currentRevision": self.current_revision(), "updateRevision": self.update_revision(),
             },
         });
+        if self.has_password_secret {
+            let secret = json!({"secretKeyRef": {"name": "db-root", "key": "password"}});
+            set["spec"]["template"]["spec"]["containers"][0]["env"] =
+                json!([{"name": "MARIADB_ROOT_PASSWORD", "valueFrom": secret}]);
+        }
         self.put_on_habits(&mut set["spec"]);
         set
     }

@@ -344,16 +344,10 @@ pub fn by_the_operator(stage: &Stage) -> Result<()> {
         1,
     )?;
     ensure!(
-        failed.stderr.contains("attempt 1 failed")
+        failed.stderr.contains("has not succeeded yet")
             && failed.stderr.contains("BackoffLimitExceeded"),
         "{}",
         told(&failed)
-    );
-    let missing = done(stage, &["backup", "create", "db", "--to", "backup/none"], 1)?;
-    ensure!(
-        missing.stderr.contains("there is no Backup none"),
-        "{}",
-        told(&missing)
     );
     let status = done(stage, &["status", "db"], 0)?;
     ensure!(

@@ -7,6 +7,7 @@
 mod apart;
 mod backup;
 mod backup_faults;
+mod backup_schedule;
 mod catalogue;
 mod contents;
 mod contract;

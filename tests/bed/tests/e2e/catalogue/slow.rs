@@ -19,7 +19,7 @@ use crate::replica;
 use crate::roles;
 use crate::scale;
 use crate::status::{galera, nodes, operator, outage};
-use crate::{backup, backup_faults, contents, folders, released, restore};
+use crate::{backup, backup_faults, backup_schedule, contents, folders, released, restore};
 use crate::{steering, switchover, switchover_habits, upgrade, verify, volumes};
 
 /// All but the states of [`states`]; each fault on `one` version, or on the `other`.
@@ -424,9 +424,26 @@ fn backups(version: Version) -> Vec<Group> {
         Shape::bitnami(version),
         Shape::new(Kind::Replication, version),
     ]);
+    let scheduled = [
+        Shape::new(Kind::Galera, version),
+        Shape::new(Kind::Replication, version),
+        Shape::bitnami(version),
+        Shape::bitnami_single(version),
+    ];
+    let scheduled = scheduled.map(|shape| {
+        group(
+            shape,
+            &[(
+                "backup_schedule::by_cron_job",
+                KEEPS,
+                backup_schedule::by_cron_job,
+            )],
+        )
+    });
     operated
         .into_iter()
         .chain([cut])
+        .chain(scheduled)
         .chain(odd.map(|shape| group(shape, &[("contents::unusual", KEEPS, contents::unusual)])))
         .chain(asked.map(|shape| {
             group(

@@ -15,6 +15,8 @@ pub struct Schedule {
     pub storage: Option<String>,
     pub last_success: Option<Timestamp>,
     pub state: ScheduleState,
+    /// It copies binary logs, and makes no backups.
+    pub copies_logs: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,6 +78,7 @@ impl Schedule {
             storage,
             last_success: backup.last_success(),
             state,
+            copies_logs: false,
         }
     }
 
@@ -108,6 +111,7 @@ impl Schedule {
             storage: job.storage.clone(),
             last_success: job.last_success,
             state,
+            copies_logs: job.copies_logs,
         }
     }
 }
@@ -141,6 +145,7 @@ mod tests {
                 last_scheduled,
                 last_success,
                 storage: None,
+                copies_logs: false,
             };
             let state = format!("{:?}", Schedule::of_cron_job(&job, noon()).state);
             assert!(state.starts_with(expected), "{job:?}: {state}");

@@ -1,0 +1,114 @@
+//! `backup schedule`.
+
+use clap::{Args, ValueEnum};
+
+use crate::cli::write::Write;
+use crate::decide::schedules::{LogSchedule, ScheduleName, StorageAddress};
+use crate::model::cron::Cron;
+use crate::model::quantity::Quantity;
+use crate::model::retention::Retention;
+use crate::model::secret_key::SecretKey;
+use crate::model::target_name::TargetName;
+
+const BUCKET_HEADING: &str = "Bucket, with mariadb-operator";
+
+/// Create, change or remove a schedule of backups
+///
+/// With mariadb-operator, the schedule is a Backup or PhysicalBackup object. Otherwise it is a CronJob with the cluster's own image, which
+/// writes dumps with accounts to a PVC and deletes old ones only after a new one is complete. A second CronJob copies the binary logs beside
+/// the newest backup, so that `restore --to-time` works when the cluster is gone.
+///
+/// A new schedule makes its first backup at once. To change a schedule, repeat the command with all of its flags. `--dry-run -o yaml` prints
+/// the manifests for a Git repository.
+#[derive(Args, Clone, Debug)]
+#[command(mut_arg("timeout", |timeout| timeout.default_value("0")))]
+pub struct ScheduleArgs {
+    /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
+    pub target: Option<TargetName>,
+    /// Name of the schedule, of which a cluster can have several [default: CLUSTER-backup]
+    #[arg(long, value_name = "NAME")]
+    pub name: Option<ScheduleName>,
+    /// Remove the schedule; its backups and their PVC stay
+    #[arg(long, conflicts_with = "ScheduleSettings")]
+    pub remove: bool,
+    #[command(flatten)]
+    pub settings: ScheduleSettings,
+    #[command(flatten)]
+    pub write: Write,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ScheduleSettings {
+    /// When backups are made, such as '0 3 * * *' or @daily
+    #[arg(long, value_name = "CRON", required_unless_present = "remove")]
+    pub cron: Option<Cron>,
+    /// pvc/NAME[/FOLDER], or with mariadb-operator also s3://BUCKET[/PREFIX]
+    #[arg(
+        id = "storage",
+        long = "to",
+        value_name = "PLACE",
+        required_unless_present = "remove"
+    )]
+    pub to: Option<StorageAddress>,
+    /// How many backups are kept (7), or for how long (36h, 14d, 8w)
+    #[arg(long, value_name = "COUNT|AGE", required_unless_present = "remove")]
+    pub keep: Option<Retention>,
+    /// When binary logs are copied, or none [default: every 5 minutes, if the servers write them]
+    #[arg(long, value_name = "CRON")]
+    pub logs_cron: Option<LogSchedule>,
+    /// Time zone of --cron, such as Europe/Berlin [default: that of the control plane, usually UTC]
+    #[arg(long, value_name = "ZONE")]
+    pub time_zone: Option<String>,
+    /// Create the PVC with this size, unless it exists
+    #[arg(long, value_name = "SIZE")]
+    pub size: Option<Quantity>,
+    /// StorageClass of a new PVC [default: the default class]
+    #[arg(long, value_name = "NAME", requires = "size")]
+    pub storage_class: Option<String>,
+    /// How backups are made; physical requires mariadb-operator [default: logical]
+    #[arg(long, value_enum)]
+    pub method: Option<ScheduledMethod>,
+    /// What makes the backups [default: operator if it manages the cluster, else cronjob]
+    #[arg(long, value_enum, value_name = "WHAT")]
+    pub by: Option<Scheduler>,
+    /// Make a backup now, and wait for it [default: true for a new schedule]
+    #[arg(
+        long,
+        value_name = "BOOL",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "true",
+        hide_possible_values = true
+    )]
+    pub run_now: Option<bool>,
+    /// Account with which a CronJob logs in [default: root]
+    #[arg(long, value_name = "USER", requires = "sql_password_from")]
+    pub sql_user: Option<String>,
+    /// Its password, as secret/NAME:KEY [default: that of --password-from, or the Secret of the servers]
+    #[arg(long, value_name = "SECRET")]
+    pub sql_password_from: Option<SecretKey>,
+    /// URL of the object store [default: AWS]
+    #[arg(long, value_name = "URL", help_heading = BUCKET_HEADING)]
+    pub s3_endpoint: Option<String>,
+    /// Region of the bucket
+    #[arg(long, value_name = "REGION", help_heading = BUCKET_HEADING)]
+    pub s3_region: Option<String>,
+    /// Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY [default: the identity of the pod]
+    #[arg(long, value_name = "NAME", help_heading = BUCKET_HEADING)]
+    pub s3_secret: Option<String>,
+    /// Certificate authority of the object store, as secret/NAME:KEY
+    #[arg(long, value_name = "SECRET", help_heading = BUCKET_HEADING)]
+    pub s3_ca_from: Option<SecretKey>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ScheduledMethod {
+    Logical,
+    Physical,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Scheduler {
+    Cronjob,
+    Operator,
+}

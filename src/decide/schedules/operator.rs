@@ -1,0 +1,164 @@
+//! `Backup` and `PhysicalBackup` objects of mariadb-operator.
+
+use serde_json::{Value, json};
+
+use super::cron_job::copy_fields;
+use super::plan::{ScheduleManifests, object_metadata};
+use super::request::{BucketAccess, LogSchedule, ScheduleError, ScheduleRequest, ScheduleStorage};
+use crate::model::names::Target;
+use crate::model::operator::BackupKind;
+use crate::model::retention::Retention;
+
+const AWS_ENDPOINT: &str = "s3.amazonaws.com";
+
+/// The object that makes the backups of the `MariaDB` object `mariadb` on a schedule.
+///
+/// # Errors
+/// The operator cannot do what is requested.
+pub fn operator_manifests(
+    request: &ScheduleRequest,
+    target: &Target,
+    mariadb: &Value,
+) -> Result<ScheduleManifests, ScheduleError> {
+    let Retention::Seconds(retention_seconds) = request.retention else {
+        return Err(ScheduleError::CountWithOperator);
+    };
+    if matches!(request.logs, Some(LogSchedule::At(_))) {
+        return Err(ScheduleError::NotWithOperator("--logs-cron"));
+    }
+    if request.user.is_some() {
+        return Err(ScheduleError::NotWithOperator("--sql-user"));
+    }
+
+    let metadata = object_metadata(request.name.as_str(), &request.name, target);
+    let mut object = backup_object(request.kind, metadata, mariadb, storage(&request.storage)?);
+    let spec = &mut object["spec"];
+    spec["schedule"] = json!({"cron": request.cron.to_string(), "suspend": false});
+    // As the operator writes it, so that a GitOps tool sees no difference.
+    spec["maxRetention"] = json!(format!("{}h0m0s", retention_seconds / 3600));
+    match (request.kind, &request.time_zone) {
+        (BackupKind::Logical, Some(zone)) => spec["timeZone"] = json!(zone),
+        (BackupKind::Logical, None) => {}
+        (BackupKind::Physical, Some(_)) => return Err(ScheduleError::PhysicalTimeZone),
+        (BackupKind::Physical, None) => spec["schedule"]["immediate"] = json!(false),
+    }
+
+    let notes = vec![
+        format!(
+            "mariadb-operator deletes all of its older {} backups in {}, also those of other clusters.",
+            if request.kind == BackupKind::Logical { "logical" } else { "physical" },
+            request.storage
+        ),
+        "This schedule copies no binary logs. For a point in time when the cluster is gone, use --by cronjob, or a \
+         PointInTimeRecovery object of mariadb-operator 26.3 or later."
+            .to_owned(),
+    ];
+    Ok(ScheduleManifests {
+        objects: vec![object],
+        logs_cron: None,
+        notes,
+    })
+}
+
+/// An object without a schedule, whose pod may run where those of `mariadb` do.
+#[must_use]
+pub fn backup_object(kind: BackupKind, metadata: Value, mariadb: &Value, storage: Value) -> Value {
+    let mut spec = job_spec_for(mariadb);
+    spec["compression"] = json!("gzip");
+    spec["storage"] = storage;
+    if kind == BackupKind::Physical {
+        // By default it waits for a replica, without a message.
+        spec["target"] = json!("PreferReplica");
+        // It runs on the node of its server.
+        if let Some(fields) = spec.as_object_mut() {
+            fields.remove("nodeSelector");
+        }
+    }
+
+    let mut object = json!({"apiVersion": mariadb["apiVersion"], "kind": kind.name()});
+    object["metadata"] = metadata;
+    object["spec"] = spec;
+    object
+}
+
+/// The fields that all objects with a Job for `mariadb` share.
+#[must_use]
+pub fn job_spec_for(mariadb: &Value) -> Value {
+    const INHERITED: [&str; 4] = [
+        "securityContext",
+        "podSecurityContext",
+        "tolerations",
+        "nodeSelector",
+    ];
+    let mut spec = json!({"mariaDbRef": {"name": mariadb["metadata"]["name"]}});
+    copy_fields(&mariadb["spec"], &mut spec, &INHERITED);
+    spec
+}
+
+/// `spec.storage` for a PVC that exists.
+#[must_use]
+pub fn claim_storage(claim: &str) -> Value {
+    json!({"volume": {"persistentVolumeClaim": {"claimName": claim}}})
+}
+
+fn storage(storage: &ScheduleStorage) -> Result<Value, ScheduleError> {
+    match storage {
+        ScheduleStorage::Claim { name, folder, .. } => match folder {
+            Some(_) => Err(ScheduleError::NotWithOperator("a folder on a PVC")),
+            None => Ok(claim_storage(name)),
+        },
+        ScheduleStorage::Bucket {
+            bucket,
+            prefix,
+            access,
+        } => Ok(json!({"s3": s3_storage(bucket, prefix, access)})),
+    }
+}
+
+fn s3_storage(bucket: &str, prefix: &str, access: &BucketAccess) -> Value {
+    let url = access.endpoint.as_deref().unwrap_or(AWS_ENDPOINT);
+    let (scheme, host) = url.split_once("://").unwrap_or(("https", url));
+    let mut s3 = json!({"bucket": bucket, "endpoint": host.trim_end_matches('/')});
+
+    let prefix = prefix.trim_end_matches('/');
+    if !prefix.is_empty() {
+        s3["prefix"] = json!(prefix);
+    }
+    if let Some(region) = &access.region {
+        s3["region"] = json!(region);
+    }
+    if let Some(secret) = &access.secret {
+        s3["accessKeyIdSecretKeyRef"] = json!({"name": secret, "key": "AWS_ACCESS_KEY_ID"});
+        s3["secretAccessKeySecretKeyRef"] = json!({"name": secret, "key": "AWS_SECRET_ACCESS_KEY"});
+    }
+    if scheme != "http" {
+        s3["tls"] = json!({"enabled": true});
+        if let Some(authority) = &access.authority {
+            s3["tls"]["caSecretKeyRef"] = json!({"name": authority.name, "key": authority.key});
+        }
+    }
+    s3
+}
+
+/// Whether the webhook of the operator would reject the change from `existing` to `wanted`.
+pub(super) fn changes_immutable_field(existing: &Value, wanted: &Value) -> bool {
+    let immutable = match wanted["kind"].as_str() {
+        Some("Backup") => "/spec/maxRetention",
+        Some("PhysicalBackup") => "/spec/schedule/cron",
+        _ => return false,
+    };
+    let storage = |object: &Value| without_empty_texts(&object["spec"]["storage"]);
+    existing.pointer(immutable) != wanted.pointer(immutable) || storage(existing) != storage(wanted)
+}
+
+/// The operator may write optional texts back as empty ones.
+fn without_empty_texts(value: &Value) -> Value {
+    let Some(fields) = value.as_object() else {
+        return value.clone();
+    };
+    fields
+        .iter()
+        .filter(|(_, field)| *field != "")
+        .map(|(name, field)| (name.clone(), without_empty_texts(field)))
+        .collect()
+}

@@ -1,0 +1,308 @@
+//! The schedule that a user asks for, and why it may be impossible.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::failure::{Failure, Kind};
+use crate::model::cron::Cron;
+use crate::model::operator::BackupKind;
+use crate::model::quantity::Quantity;
+use crate::model::retention::Retention;
+use crate::model::secret_key::SecretKey;
+
+/// Kubernetes allows 52 characters for the name of a CronJob, and the one for logs adds five.
+const MAX_NAME_LENGTH: usize = 47;
+
+#[derive(Clone, Debug)]
+pub struct ScheduleRequest {
+    pub name: ScheduleName,
+    pub cron: Cron,
+    pub time_zone: Option<String>,
+    pub storage: ScheduleStorage,
+    pub retention: Retention,
+    pub kind: BackupKind,
+    /// `None`: the default, which depends on the cluster.
+    pub logs: Option<LogSchedule>,
+    /// An account other than root.
+    pub user: Option<String>,
+    /// `None`: the password comes from where the servers get theirs.
+    pub password: Option<SecretKey>,
+}
+
+#[derive(Clone, Debug)]
+pub enum ScheduleStorage {
+    Claim {
+        name: String,
+        folder: Option<String>,
+        /// The PVC is created if it does not exist.
+        new: Option<NewClaim>,
+    },
+    Bucket {
+        bucket: String,
+        prefix: String,
+        access: BucketAccess,
+    },
+}
+
+impl ScheduleStorage {
+    /// # Errors
+    /// The flags belong to the other kind of storage.
+    pub fn new(
+        address: StorageAddress,
+        new: Option<NewClaim>,
+        access: BucketAccess,
+    ) -> Result<Self, ScheduleError> {
+        let StorageAddress {
+            is_bucket,
+            name,
+            path,
+        } = address;
+        match (is_bucket, new) {
+            (true, Some(_)) => Err(ScheduleError::UnusedFlags("--size requires --to pvc/NAME")),
+            (true, None) => Ok(Self::Bucket {
+                bucket: name,
+                prefix: path.map(|path| path + "/").unwrap_or_default(),
+                access,
+            }),
+            (false, _) if access != BucketAccess::default() => Err(ScheduleError::UnusedFlags(
+                "the --s3 flags require --to s3://BUCKET",
+            )),
+            (false, new) => Ok(Self::Claim {
+                name,
+                folder: path,
+                new,
+            }),
+        }
+    }
+}
+
+/// `pvc/NAME[/FOLDER]` or `s3://BUCKET[/PREFIX]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StorageAddress {
+    is_bucket: bool,
+    name: String,
+    path: Option<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "write pvc/NAME, pvc/NAME/FOLDER or s3://BUCKET/PREFIX: a schedule runs in Kubernetes, and cannot write to this machine"
+)]
+pub struct InvalidStorageAddress;
+
+impl FromStr for StorageAddress {
+    type Err = InvalidStorageAddress;
+
+    fn from_str(text: &str) -> Result<Self, InvalidStorageAddress> {
+        let in_bucket = text.strip_prefix("s3://");
+        let rest = in_bucket.or_else(|| text.strip_prefix("pvc/"));
+        let rest = rest.ok_or(InvalidStorageAddress)?.trim_end_matches('/');
+        let (name, path) = rest
+            .split_once('/')
+            .map_or((rest, None), |(a, b)| (a, Some(b)));
+
+        let is_name_byte = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+        let is_folder = |part: &str| {
+            !part.is_empty() && !part.starts_with(['.', '-']) && !part.contains(char::is_control)
+        };
+        let is_valid = name.bytes().all(is_name_byte) && rest.split('/').all(is_folder);
+        let address = Self {
+            is_bucket: in_bucket.is_some(),
+            name: name.to_owned(),
+            path: path.map(str::to_owned),
+        };
+        is_valid.then_some(address).ok_or(InvalidStorageAddress)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct NewClaim {
+    pub size: Quantity,
+    pub storage_class: Option<String>,
+}
+
+/// How mariadb-operator reaches an S3 bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BucketAccess {
+    /// A URL. `None`: AWS.
+    pub endpoint: Option<String>,
+    pub region: Option<String>,
+    /// A Secret with the access keys. `None`: the identity of the pod.
+    pub secret: Option<String>,
+    pub authority: Option<SecretKey>,
+}
+
+/// The argument for `backup list`.
+impl fmt::Display for ScheduleStorage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Claim { name, folder, .. } => match folder {
+                Some(folder) => write!(f, "pvc/{name}/{folder}/"),
+                None => write!(f, "pvc/{name}"),
+            },
+            Self::Bucket { bucket, prefix, .. } => write!(f, "s3://{bucket}/{prefix}"),
+        }
+    }
+}
+
+/// When binary logs are copied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LogSchedule {
+    Never,
+    At(Cron),
+}
+
+impl FromStr for LogSchedule {
+    type Err = <Cron as FromStr>::Err;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "none" => Ok(Self::Never),
+            cron => cron.parse().map(Self::At),
+        }
+    }
+}
+
+/// The name of the objects of a schedule, and the beginning of the names of its files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScheduleName(String);
+
+#[derive(Debug, thiserror::Error)]
+#[error("a name has up to {MAX_NAME_LENGTH} lower-case letters, digits and inner hyphens")]
+pub struct InvalidScheduleName;
+
+impl ScheduleName {
+    #[must_use]
+    pub fn default_for(cluster: &str) -> Self {
+        const SUFFIX: &str = "-backup";
+        let start: String = cluster
+            .chars()
+            .take(MAX_NAME_LENGTH - SUFFIX.len())
+            .collect();
+        Self(start.replace('.', "-") + SUFFIX)
+    }
+
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The name of the CronJob that copies binary logs.
+    #[must_use]
+    pub fn of_logs(&self) -> String {
+        format!("{self}-logs")
+    }
+}
+
+impl FromStr for ScheduleName {
+    type Err = InvalidScheduleName;
+
+    fn from_str(text: &str) -> Result<Self, InvalidScheduleName> {
+        let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+        let is_valid = (1..=MAX_NAME_LENGTH).contains(&text.len())
+            && text.bytes().all(is_allowed)
+            && text.trim_matches('-') == text;
+        is_valid
+            .then(|| Self(text.to_owned()))
+            .ok_or(InvalidScheduleName)
+    }
+}
+
+impl fmt::Display for ScheduleName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Why a schedule cannot be planned.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ScheduleError {
+    #[error("{0}")]
+    UnusedFlags(&'static str),
+    #[error("a CronJob cannot write to a bucket, because the server's image has no client for it")]
+    BucketWithoutOperator,
+    #[error("only mariadb-operator schedules physical backups")]
+    PhysicalWithoutOperator,
+    #[error("{0} is not managed by mariadb-operator")]
+    NoOperator(String),
+    #[error("mariadb-operator deletes backups by age, not by count")]
+    CountWithOperator,
+    #[error("the objects of mariadb-operator do not support {0}")]
+    NotWithOperator(&'static str),
+    #[error("a PhysicalBackup has no time zone: it uses that of the operator")]
+    PhysicalTimeZone,
+    #[error("the pod template of {0} does not take the root password from a Secret")]
+    NoPasswordSecret(String),
+    #[error("the pod template has no container {0}")]
+    NoContainer(String),
+    #[error(
+        "the pods of {cluster} have no DNS names, because their Service `{service}` does not exist"
+    )]
+    NoService { cluster: String, service: String },
+    #[error("binary logs cannot be copied, because {0}")]
+    NoLogs(LogObstacle),
+    #[error("there is no PVC {0}")]
+    NoClaim(String),
+    #[error("the PVC {0} holds the data of the cluster, and backups could fill it")]
+    DataClaim(String),
+    #[error("{0} exists already, and is not part of this schedule of this cluster")]
+    NameTaken(String),
+    #[error("{cluster} has no schedule {name} that `backup schedule` has created")]
+    NoSchedule { cluster: String, name: String },
+}
+
+/// Why the binary logs of a cluster cannot continue its backups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LogObstacle {
+    #[error("the servers write none (log_bin)")]
+    Disabled,
+    #[error("the Galera members log only their own changes (log_slave_updates)")]
+    OnlyOwnChanges,
+    #[error("the servers keep them in InnoDB (binlog_storage_engine)")]
+    InInnodb,
+}
+
+impl ScheduleError {
+    const fn kind(&self) -> Kind {
+        match self {
+            Self::NoClaim(_) | Self::NoSchedule { .. } => Kind::NotFound,
+            Self::DataClaim(_) | Self::NameTaken(_) => Kind::Refused,
+            Self::NoContainer(_) | Self::NoService { .. } => Kind::Other,
+            _ => Kind::Usage,
+        }
+    }
+
+    const fn hint(&self) -> &'static str {
+        match self {
+            Self::BucketWithoutOperator => {
+                "schedule to a PVC and copy its files with a tool such as rclone, or run `backup create --to s3://…` and `backup prune` from a pipeline"
+            }
+            Self::PhysicalWithoutOperator => {
+                "leave out --method, or run `backup create --method physical` and `backup prune` from a pipeline"
+            }
+            Self::UnusedFlags(_) => "change --to, or leave out what does not belong to it",
+            Self::NoOperator(_) => "leave out --by",
+            Self::CountWithOperator => "write an age, such as --keep 14d, or add --by cronjob",
+            Self::NotWithOperator(_) => "leave it out, or add --by cronjob",
+            Self::PhysicalTimeZone => "leave out --time-zone",
+            Self::NoPasswordSecret(_) => {
+                "put the password into a Secret, and add --sql-password-from secret/NAME:KEY"
+            }
+            Self::NoContainer(_) => "repeat the command: the StatefulSet has just changed",
+            Self::NoService { .. } => {
+                "create the headless Service that spec.serviceName of the StatefulSet names"
+            }
+            Self::NoLogs(_) => "change that setting, or leave out --logs-cron",
+            Self::NoClaim(_) => "add a size to create it, such as --size 20Gi",
+            Self::DataClaim(_) => "name a new PVC, such as --to pvc/backups --size 20Gi",
+            Self::NameTaken(_) => "choose another name with --name",
+            Self::NoSchedule { .. } => "`backup show` lists the schedules, and --name selects one",
+        }
+    }
+}
+
+impl From<ScheduleError> for Failure {
+    fn from(error: ScheduleError) -> Self {
+        Self::new(error.kind(), error.to_string()).hint(error.hint())
+    }
+}

@@ -1,0 +1,74 @@
+//! `backup schedule` on real servers.
+
+use anyhow::{Context, Result, ensure};
+use bed::testing::reliability::Record;
+use bed::testing::run::{Ended, wait_until};
+use bed::testing::shape::Kind;
+use serde_json::Value;
+
+use crate::backup::writing;
+use crate::operations::{done, says, told};
+use crate::stage::{SOON, Stage};
+
+const CLAIM: &str = "pvc/scheduled";
+
+fn run(stage: &Stage, line: &str) -> Result<Ended> {
+    done(stage, &line.split(' ').collect::<Vec<_>>(), 0)
+}
+
+/// The names of the backups on the PVC, the newest first.
+fn list_backups(stage: &Stage) -> Result<Vec<String>> {
+    let listed = run(stage, &format!("backup list {CLAIM} -o json"))?;
+    let list: Value = serde_json::from_str(&listed.stdout)?;
+    let backups = list["backups"].as_array().context("a list of backups")?;
+    let name = |backup: &Value| Some(backup["file"].as_str()?.rsplit('/').next()?.to_owned());
+    backups
+        .iter()
+        .map(|backup| name(backup).context("a file"))
+        .collect()
+}
+
+/// The CronJob makes backups that a server starts on, also while a pod is down, and keeps only the
+/// newest one.
+pub fn by_cron_job(stage: &Stage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let schedule = format!(
+        "backup schedule db --by cronjob --cron @monthly --to {CLAIM} --size 200Mi --keep 1 -y --timeout 3m"
+    );
+    writing(stage)?.0.stop()?;
+    run(stage, &schedule)?;
+    let first = list_backups(stage)?;
+
+    if cluster.shape.kind != Kind::Single {
+        let last = format!("db-{}", cluster.shape.members - 1);
+        cluster.kubectl(&["delete", "pod", &last, "--wait=false"])?;
+    }
+    run(stage, &format!("{schedule} --run-now"))?;
+    let second = list_backups(stage)?;
+    ensure!(
+        first.len() == 1 && second.len() == 1 && first != second,
+        "{first:?}, {second:?}"
+    );
+    run(
+        stage,
+        &format!("backup verify {CLAIM}/{} --level start", second[0]),
+    )?;
+
+    cluster.wait_healthy(3 * SOON)?;
+    wait_until("status shows the backup", SOON, || {
+        let status = run(stage, "status db --fail-on never")?;
+        ensure!(says(&status, "ago: cronjob/db-backup"), "{}", told(&status));
+        Ok(())
+    })?;
+
+    run(stage, "backup schedule db --remove -y")?;
+    let left = cluster.kubectl(&["get", "cronjobs,configmaps", "-o", "name"])?;
+    ensure!(!left.contains("db-backup"), "{left}");
+    cluster.kubectl(&["delete", CLAIM, "--wait=false"])?;
+    stage.record(Record {
+        fault: "a pod is deleted before a scheduled backup".to_owned(),
+        did: "backed up another server, and then deleted the older backup".to_owned(),
+        took: None,
+        acknowledged: None,
+    })
+}

@@ -1,0 +1,87 @@
+//! The objects of `backup schedule`. A Job of a schedule ends at once.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::super::server::{Answer, Request};
+use super::World;
+use super::answers::Asked;
+
+const LABEL: &str = "kubectl-mariadb/backup-schedule";
+/// The PVC that a schedule may create.
+const CLAIM: &str = "nightly";
+
+#[derive(Default)]
+pub struct Schedules {
+    /// By resource and name.
+    objects: BTreeMap<(String, String), Value>,
+    pub jobs_fail: bool,
+}
+
+impl Schedules {
+    pub fn names(&self) -> Vec<String> {
+        let keys = self.objects.keys();
+        keys.map(|(resource, name)| format!("{resource}/{name}"))
+            .collect()
+    }
+
+    pub fn all(&self, resource: &str) -> Vec<Value> {
+        let of_resource = self.objects.iter().filter(|(key, _)| key.0 == resource);
+        of_resource.map(|(_, object)| object.clone()).collect()
+    }
+
+    fn end_job(&mut self, job: &mut Value) {
+        const NOW: &str = "2026-01-02T03:00:00Z";
+        let end = if self.jobs_fail { "Failed" } else { "Complete" };
+        job["status"]["conditions"] =
+            json!([{"type": end, "status": "True", "reason": "BackoffLimitExceeded"}]);
+
+        let owner = job["metadata"]["ownerReferences"][0]["name"]
+            .as_str()
+            .unwrap();
+        let key = ("cronjobs".to_owned(), owner.to_owned());
+        if !self.jobs_fail {
+            self.objects.get_mut(&key).unwrap()["status"]["lastSuccessfulTime"] = json!(NOW);
+        }
+    }
+}
+
+/// `None`: the request is about something else.
+pub(super) fn answer(world: &mut World, asked: &Asked, request: &Request) -> Option<Answer> {
+    let schedules = &mut world.schedules;
+    let mut body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
+    let name = asked
+        .name
+        .as_deref()
+        .or(body["metadata"]["name"].as_str())?;
+    let key = (asked.resource.clone(), name.to_owned());
+    let is_real = request.query("dryRun").is_none();
+
+    if asked.verb == "create" {
+        let is_claim = asked.resource == "persistentvolumeclaims" && name == CLAIM;
+        if !is_claim && body["metadata"]["labels"][LABEL].is_null() {
+            return None;
+        }
+        body["metadata"]["uid"] = json!(format!("uid-{}-{}", key.0, key.1));
+        if asked.resource == "jobs" {
+            schedules.end_job(&mut body);
+        }
+        if is_real {
+            schedules.objects.insert(key, body.clone());
+        }
+        return Some(Answer::Json(body));
+    }
+
+    let mut object = schedules.objects.get(&key)?.clone();
+    match asked.verb {
+        "patch" if is_real => {
+            let operations: json_patch::Patch = serde_json::from_value(body).unwrap();
+            json_patch::patch(&mut object, &operations).unwrap();
+            schedules.objects.insert(key, object.clone());
+        }
+        "delete" if is_real => drop(schedules.objects.remove(&key)),
+        _ => {}
+    }
+    Some(Answer::Json(object))
+}
