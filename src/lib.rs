@@ -102,6 +102,9 @@ fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Ex
             verb: BackupVerb::List(args),
         }) => commands::backup::list(request, args, process, printer),
         Verb::Backup(BackupArgs {
+            verb: BackupVerb::Prune(args),
+        }) => commands::backup::prune(request, args, process, printer),
+        Verb::Backup(BackupArgs {
             verb: BackupVerb::Show(args),
         }) => commands::backup::show(request, args, process, printer),
         Verb::Backup(BackupArgs {

@@ -114,6 +114,16 @@ const SCENES: &[Scene] = &[
     ),
     scene(ON_PVC, replicating),
     after(&[ON_PVC], "backup list pvc/backups", replicating),
+    after(
+        &[ON_PVC],
+        "backup prune pvc/backups --keep 14d --dry-run",
+        replicating,
+    ),
+    after(
+        &[ON_PVC, "backup create db --to pvc/backups/tuesday"],
+        "backup prune pvc/backups --keep 1",
+        replicating,
+    ),
     after(&[ON_PVC], "backup list pvc/backups -o name", replicating),
     after(&[BACKUP], "backup verify db.sql", replicating),
     after(&[BACKUP], "backup verify db.sql --level start", replicating),

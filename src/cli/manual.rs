@@ -259,6 +259,20 @@ pub const PAGES: &[ManualPage] = &[
         exits: CHANGES,
     },
     ManualPage {
+        command: "backup prune",
+        examples: &[
+            (
+                "Only show which backups are older than two weeks",
+                "backup prune pvc/backups --keep 14d --dry-run",
+            ),
+            (
+                "Keep only the newest backup of each cluster",
+                "backup prune pvc/backups --keep 1",
+            ),
+        ],
+        exits: CHANGES,
+    },
+    ManualPage {
         command: "backup show",
         examples: &[
             (

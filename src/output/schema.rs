@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::Screen;
 use super::backup::{BackupList, RanBackup, StoredBackup};
+use super::backup_prune::PrunedBackups;
 use super::backup_schedule::ScheduleChange;
 use super::backup_status::BackupSummary;
 use super::can_stop::CanStop;
@@ -36,6 +37,10 @@ fn schema<T: JsonSchema>(kind: &str) -> Value {
 
 fn all() -> Vec<(&'static str, Value)> {
     vec![
+        (
+            PrunedBackups::KIND,
+            schema::<PrunedBackups>(PrunedBackups::KIND),
+        ),
         (
             ScheduleChange::KIND,
             schema::<ScheduleChange>(ScheduleChange::KIND),

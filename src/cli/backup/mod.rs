@@ -4,6 +4,7 @@ mod create;
 mod errant;
 mod extract;
 mod list;
+mod prune;
 mod schedule;
 mod show;
 mod verify;
@@ -21,6 +22,7 @@ pub use create::{BackupMethod, Create};
 pub use errant::SaveErrant;
 pub use extract::Extract;
 pub use list::List;
+pub use prune::PruneArgs;
 pub use schedule::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
 pub use show::ShowArgs;
 pub use verify::{Level, Verify};
@@ -43,6 +45,7 @@ pub enum BackupVerb {
     Create(Create),
     Schedule(Box<ScheduleArgs>),
     List(List),
+    Prune(PruneArgs),
     Show(ShowArgs),
     Verify(Verify),
     Extract(Extract),
