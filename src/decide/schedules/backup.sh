@@ -12,6 +12,7 @@ umask 077
 
 # A replica that is further behind, in seconds, is used only if no other server responds.
 max_lag=10
+built_in_users="'', 'PUBLIC', 'root', 'mariadb.sys', 'healthcheck', 'debian-sys-maint'"
 user_schemas="NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys', 'lost+found')
   AND LEFT(SCHEMA_NAME, 9) <> '#mysql50#' AND LEFT(SCHEMA_NAME, 16) <> 'kubectl_mariadb_'"
 
@@ -182,10 +183,10 @@ print_accounts() {
   name=$(quoted_sql User)
   account="$name, '@', $(quoted_sql Host)"
   is_role="IFNULL(JSON_VALUE(Priv, '\$.is_role'), 0) IN ('1', 'true')"
-  from="FROM mysql.global_priv WHERE User <> 'mariadb.sys' AND"
+  from="FROM mysql.global_priv WHERE User NOT IN ($built_in_users) AND"
 
-  echo 'SET NAMES utf8mb4;'
-  ask "SELECT CONCAT('CREATE ROLE IF NOT EXISTS ', $name, ';') $from $is_role AND User <> 'PUBLIC'" &&
+  ask "SELECT CONCAT('CREATE ROLE IF NOT EXISTS ', $name, ';') $from $is_role" &&
+    ask "SELECT JSON_QUOTE(IF($is_role, User, CONCAT(User, '@', Host))) $from TRUE" >"$work/users" &&
     ask "SELECT CONCAT('SHOW CREATE USER ', $account, ';') $from NOT $is_role;
       SELECT CONCAT('SHOW GRANTS FOR ', $name, ';') $from $is_role;
       SELECT CONCAT('SHOW GRANTS FOR ', $account, ';') $from NOT $is_role" >"$work/show" &&
@@ -217,7 +218,8 @@ plan_dump() {
     ask "SELECT JSON_QUOTE(CONCAT('the view ', TABLE_SCHEMA, '.', TABLE_NAME,
         ', which cannot be read')) $broken_views;
       SELECT JSON_QUOTE(CONCAT('the history of ', TABLE_SCHEMA, '.', TABLE_NAME))
-        $versioned AND NOT ($dumps_history)" >"$work/left-out" &&
+        $versioned AND NOT ($dumps_history);
+      SELECT JSON_QUOTE('the grants to PUBLIC') FROM mysql.global_priv WHERE User = 'PUBLIC'" >"$work/left-out" &&
     ask "SELECT JSON_OBJECT('name', SCHEMA_NAME, 'tables', COUNT(TABLE_NAME),
         'dataBytes', CAST(COALESCE(SUM(DATA_LENGTH), 0) AS UNSIGNED))
       FROM information_schema.SCHEMATA LEFT JOIN information_schema.TABLES
@@ -260,6 +262,7 @@ print_description() {
   "lowerCaseTableNames": $lower_case,
   "events": [$(paste -s -d , "$work/events")],
   "leftOut": [$(paste -s -d , "$work/left-out")],
+  "accounts": [$(paste -s -d , "$work/users")],
   "compression": "$packer",
   "sizeBytes": $(stat -c %s "$file.part"),
   "sha256": "${sha256%% *}"
