@@ -31,6 +31,8 @@ pub(super) struct Metadata {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Annotations {
+    #[serde(rename = "kubectl-mariadb/copy-succeeded")]
+    copy_succeeded: Option<String>,
     #[serde(rename = "volume.kubernetes.io/selected-node")]
     volume_node: Option<String>,
     #[serde(rename = "volume.kubernetes.io/storage-provisioner")]

@@ -222,6 +222,10 @@ impl Backup {
                 .into_iter()
                 .find(|condition| condition.name == "Complete"),
             last_scheduled: time(&status, "/lastScheduleTime"),
+            copy_succeeded: metadata
+                .annotations
+                .copy_succeeded
+                .and_then(|at| at.parse().ok()),
             runs: Fact::Unknown(Why::NotAsked),
         };
         Some((metadata.namespace, (cluster, backup)))

@@ -10,7 +10,8 @@ use crate::api::Api;
 use crate::api::objects::{Scope, list_backups};
 use crate::api::writes::{Denied, Resource, create, delete, merge, patch, read, read_labelled};
 use crate::decide::schedules::on_demand::{
-    COPY_LABEL, SNAPSHOT_OWNER_LABEL, Trigger, first_backup_object, temporary_copy, trigger_for,
+    COPY_LABEL, COPY_SUCCESS_ANNOTATION, SNAPSHOT_OWNER_LABEL, Trigger, first_backup_object,
+    temporary_copy, trigger_for,
 };
 use crate::decide::schedules::{job_from_cron_job, manual_job_name};
 use crate::model::fact::Why;
@@ -245,6 +246,14 @@ impl OperatorRun<'_> {
             self.await_snapshot(&copy).await.map(|()| None)
         };
 
+        if result.is_ok()
+            && let Err(denied) = self.record_success(&copy).await
+        {
+            report(&format!(
+                "`status` will not show this backup: {}",
+                Why::from(denied)
+            ));
+        }
         // After a failed request the backup may still be running.
         if !matches!(result, Err(JobError::Api(_)))
             && let Err(denied) = self.delete_copy(&copy).await
@@ -256,6 +265,13 @@ impl OperatorRun<'_> {
             ));
         }
         result
+    }
+
+    async fn record_success(&self, copy: &Value) -> Result<Value, Denied> {
+        let Jobs { api, namespace, .. } = self.jobs;
+        let began = metadata(copy, "creationTimestamp");
+        let change = json!({"metadata": {"annotations": {COPY_SUCCESS_ANNOTATION: began}}});
+        merge(api, self.resource, namespace, self.object.name, &change).await
     }
 
     /// Those of interrupted commands.

@@ -1,6 +1,9 @@
 //! Reading and changing the objects of a backup schedule.
 
+use std::time::Duration;
+
 use serde_json::Value;
+use tokio::time::{Instant, sleep};
 
 use super::job::{JobError, Jobs, metadata};
 use super::operated::Description;
@@ -13,6 +16,8 @@ use crate::failure::{Failure, Kind};
 use crate::model::fact::Why;
 use crate::model::names::Target;
 use crate::model::operator::{ApiGroup, BackupKind};
+
+const GARBAGE_COLLECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {verb} {object}: {}", Why::from(denied.clone()))]
@@ -110,11 +115,23 @@ impl ScheduleObjects<'_> {
                     .map(drop)
             }
             ObjectChange::Create(wanted) | ObjectChange::Replace { wanted, .. } => {
-                match create(api, resource, namespace, wanted, dry_run).await {
-                    // Admission has accepted it, and the deletion before it was a dry run, too.
-                    Err(Denied::Exists) if dry_run => Ok(()),
-                    created => created.map(drop),
+                self.create_when_free(wanted, dry_run).await
+            }
+        }
+    }
+
+    /// The name may still belong to an object whose owner was just deleted.
+    async fn create_when_free(&self, object: &Value, dry_run: bool) -> Result<(), Denied> {
+        let Jobs { api, namespace, .. } = self.jobs;
+        let began = Instant::now();
+        loop {
+            match create(api, self.resource_of(object), namespace, object, dry_run).await {
+                // Admission has accepted it, and the deletion before it was a dry run, too.
+                Err(Denied::Exists) if dry_run => return Ok(()),
+                Err(Denied::Exists) if began.elapsed() < GARBAGE_COLLECTION_TIMEOUT => {
+                    sleep(self.jobs.check_interval).await;
                 }
+                created => return created.map(drop),
             }
         }
     }

@@ -3,8 +3,8 @@
 pub mod databases;
 pub mod dump_plan;
 pub mod logs;
-pub mod rehearsal;
 pub mod prune;
+pub mod rehearsal;
 pub mod request;
 pub mod saved_accounts;
 pub mod source;

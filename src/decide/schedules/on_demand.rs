@@ -8,6 +8,8 @@ use crate::model::operator::BackupKind;
 
 /// On a temporary copy: the name of the original.
 pub const COPY_LABEL: &str = "kubectl-mariadb/copy-of";
+/// On the original: when a copy last made a backup.
+pub const COPY_SUCCESS_ANNOTATION: &str = "kubectl-mariadb/copy-succeeded";
 /// On a VolumeSnapshot: the `PhysicalBackup` whose retention applies to it.
 pub const SNAPSHOT_OWNER_LABEL: &str = "physicalbackup.k8s.mariadb.com/name";
 

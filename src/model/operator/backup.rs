@@ -26,6 +26,9 @@ pub struct OperatorBackup {
     pub complete: Option<Condition>,
     /// `status.lastScheduleTime` of a `PhysicalBackup`: begun, not done.
     pub last_scheduled: Option<Timestamp>,
+    /// When a temporary copy of it last made a backup. The copy was deleted with its Job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_succeeded: Option<Timestamp>,
     /// The jobs of it that still exist; Kubernetes keeps a few. A volume snapshot has none.
     pub runs: Fact<Vec<BackupRun>>,
 }
@@ -86,13 +89,14 @@ impl OperatorBackup {
             RunEnd::Succeeded { at } => at,
             RunEnd::Running | RunEnd::Failed { .. } => None,
         });
-        by_jobs.max().or_else(|| {
+        let own = by_jobs.max().or_else(|| {
             let condition = self
                 .complete
                 .as_ref()
                 .filter(|condition| condition.holds == Some(true) && !condition.says_failed())?;
             condition.since.filter(|_| self.jobs().is_empty())
-        })
+        });
+        own.max(self.copy_succeeded)
     }
 
     /// The newest run or, where no job is left, the condition, if it failed: when, and why.
@@ -191,6 +195,7 @@ mod tests {
             storage: None,
             complete,
             last_scheduled: None,
+            copy_succeeded: None,
             runs: Fact::Known(runs),
         }
     }

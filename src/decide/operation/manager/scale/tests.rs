@@ -44,6 +44,7 @@ fn backup(reason: &str) -> OperatorBackup {
         suspended: false,
         complete: Some(condition("Complete", reason != "JobRunning", reason)),
         last_scheduled: None,
+        copy_succeeded: None,
         runs: Fact::Known(Vec::new()),
     }
 }

@@ -89,6 +89,7 @@ fn nightly() -> OperatorBackup {
             9 * 3600,
         )),
         last_scheduled: Some(done),
+        copy_succeeded: None,
         runs: Fact::Known(vec![BackupRun {
             job: "nightly-1".into(),
             started: Some(done),
