@@ -170,6 +170,13 @@ list_backups() {
   done | sort -r
 }
 
+# The newest backup with a GTID position. That of a replica without a binary log has none.
+find_continuable_backup() {
+  list_backups | while read -r candidate; do
+    [ -n "$(described "$candidate" gtid)" ] && echo "$candidate" && break
+  done
+}
+
 # Prints the text field $2 of the description of the backup $1.
 described() {
   sed -n "s/^  \"$2\": \"\(.*\)\",\$/\1/p" "$1.json"
@@ -360,7 +367,7 @@ copy_logs() (
   backup=$1
   position=$(described "$backup" gtid)
   backup_pod=$(described "$backup" pod)
-  [ -n "$position" ] || fail "$backup has no GTID position: $backup_pod had logged no transaction"
+  [ -n "$position" ] || fail "$backup has no GTID position, so no binary log continues it"
   log_reader=$(find_program mariadb-binlog mysqlbinlog) || exit 1
   lock logs
   choose_server rank_for_logs || fail "no server has binary logs that continue $backup"
@@ -389,7 +396,7 @@ run_backup() {
   rm -f "$SCHEDULE"-????????T??????Z.sql.*.part
   file=''
   trap 'rm -f "$file.part" "$file.json.part"' EXIT
-  previous=$(list_backups | head -n 1)
+  previous=$(find_continuable_backup)
   make_backup
 
   # The backup is good without them. The Job for the logs reports a lasting failure.
@@ -403,7 +410,8 @@ run_backup() {
 run_logs() {
   newest=$(list_backups | head -n 1)
   [ -n "$newest" ] || { echo "there is no backup yet"; return; }
-  copy_logs "$newest"
+  continuable=$(find_continuable_backup)
+  copy_logs "${continuable:-$newest}"
 }
 
 trap 'exit 143' TERM
