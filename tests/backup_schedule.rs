@@ -82,7 +82,7 @@ async fn the_yaml_manifests_are_the_objects() {
         .stdout;
 
     let parse = |text| serde_saphyr::from_str::<Value>(text).unwrap();
-    let documents: Vec<Value> = yaml.split("\n---\n").map(|text| parse(text)).collect();
+    let documents: Vec<Value> = yaml.split("\n---\n").map(parse).collect();
     let list: Value = serde_json::from_str(&json).unwrap();
     assert_eq!(documents.len(), 4);
     assert_eq!(list["items"], Value::from(documents));
