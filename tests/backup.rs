@@ -186,6 +186,27 @@ async fn backups_on_a_volume_are_made_listed_and_restored() {
 }
 
 #[tokio::test]
+async fn with_a_blocked_port_a_backup_reaches_the_volume_through_exec() {
+    let world = replicating();
+    world.lock().backups.is_port_blocked = true;
+    let server = world.serve().await;
+
+    let made = ended(
+        &server,
+        &["backup", "create", "db", "--to", "pvc/backups/a"],
+    )
+    .await;
+
+    assert_eq!(made.exit, 0, "{}", made.stderr);
+    assert!(
+        made.stderr.contains("because port 4444 is blocked"),
+        "{}",
+        made.stderr
+    );
+    assert_eq!(world.lock().backups.files["a"].0, "all rows");
+}
+
+#[tokio::test]
 async fn a_volume_that_cannot_take_a_backup_keeps_no_part_of_it() {
     let world = replicating();
     let server = world.serve().await;

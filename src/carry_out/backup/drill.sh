@@ -70,7 +70,7 @@ enter_backup() {
   mkdir "$home/unpacked" && cd "$home/unpacked" || fail "the volume of the temporary server cannot be written"
   unpack_backup
   [ -z "$(find . -maxdepth 6 -name 'ibdata1.qp' -o -name 'backup-my.cnf.qp')" ] ||
-    fail "the files of the backup are compressed by qpress: run \`mariadb-backup --decompress --remove-original --target-dir=FOLDER\` on them"
+    fail "the files of the backup are compressed by qpress: run \`find FOLDER -name '*.qp' -execdir qpress -d {} . ';' -delete\`, and name FOLDER"
   [ -z "$(find . -maxdepth 6 -name 'ibdata1.delta')" ] ||
     fail "the backup is incremental: run \`mariadb-backup --prepare --target-dir=FULL\`, then the same with --incremental-dir=THIS, and name FULL"
   [ ! -e ibdata1 ] && ! grep -q XBSTCK01 "$home/magic" || return 0

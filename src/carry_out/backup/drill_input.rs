@@ -7,7 +7,6 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use futures::future::try_join;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -85,7 +84,7 @@ impl Drill {
         Ok(LoadedDump {
             unloaded_views: rehearsal.views().filter(is_missing).collect(),
             uses_default_database: rehearsal.uses_default_database,
-            drops_databases: rehearsal.drops_databases,
+            drops_databases: rehearsal.drops_databases(),
         })
     }
 
@@ -149,7 +148,7 @@ impl Drill {
         produce: impl FnOnce(&mut BlockingWriter) -> io::Result<()> + Send + 'static,
     ) -> Result<(), Why> {
         let (writer, chunks) = chunks::channel();
-        let (report, outcome) = oneshot::channel();
+        let (report, mut outcome) = oneshot::channel();
         let mut out = BlockingWriter {
             writer,
             runtime: Handle::current(),
@@ -160,18 +159,13 @@ impl Drill {
             Err(error) => drop(report.send(Err(error))),
         });
 
-        let producing = async {
-            match outcome.await {
-                Ok(Err(error)) => Err(Why::Failed(format!("the backup cannot be read: {error}"))),
-                Ok(Ok(())) | Err(_) => Ok(()),
+        let fed = feed_script(self.api(), &self.pod, script, chunks).await;
+        match outcome.try_recv() {
+            Ok(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
+                Err(Why::Failed(format!("the backup cannot be read: {error}")))
             }
-        };
-        try_join(
-            producing,
-            feed_script(self.api(), &self.pod, script, chunks),
-        )
-        .await
-        .map(drop)
+            _ => fed.map(drop),
+        }
     }
 
     /// Does `work` with the bytes of a file in the pod. It must read them on another thread.

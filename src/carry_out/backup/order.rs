@@ -188,24 +188,26 @@ impl<'a> Order<'a> {
         }
     }
 
+    fn database_names(&self) -> Vec<String> {
+        let databases = self.contents.databases.iter();
+        databases.map(|database| database.name.clone()).collect()
+    }
+
+    /// What the backup lacks of the tables that differ between Galera members.
+    pub(super) async fn unreplicated_rows(&self) -> Vec<String> {
+        let (others, databases) = (&self.options.other_members, self.database_names());
+        Box::pin(compare_local_tables(
+            self.api, &self.pod, others, &databases,
+        ))
+        .await
+    }
+
     /// The script that sends the backup: to the other pod of a relay, or else to stdout.
     pub(super) async fn script(&self) -> Result<String, Why> {
         let (api, pod, options) = (self.api, &self.pod, &self.options);
-        let databases: Vec<String> = self
-            .contents
-            .databases
-            .iter()
-            .map(|it| it.name.clone())
-            .collect();
+        let databases = self.database_names();
 
-        let unreplicated = Box::pin(compare_local_tables(
-            api,
-            pod,
-            &options.other_members,
-            &databases,
-        ))
-        .await;
-        let mut notes = note_lines("left out", &unreplicated);
+        let mut notes = note_lines("left out", &self.unreplicated_rows().await);
         let call = if self.method == Method::Logical {
             let dump = Box::pin(PreparedDump::read(api, pod, &databases, options)).await?;
             notes += &note_lines("left out", dump.left_out());

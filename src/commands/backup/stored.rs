@@ -192,6 +192,10 @@ impl Rehearsal<'_> {
             let began = Instant::now();
             let restored = if self.starts { drill.start(&backup, place).await } else { drill.prepare(&backup, place).await };
             restored.map_err(|why| {
+                // A backup that must be converted first may be a good one.
+                if why.to_string().contains(": run `") {
+                    return failed(&why);
+                }
                 let version = backup.origin.as_ref().map_or_else(String::new, |origin| format!(" ({})", origin.server_version));
                 Failure::new(Kind::Other, why.to_string()).hint(format!(
                     "if {} runs another series than the backup{version}, name an image of that series with --image; otherwise do not \

@@ -49,12 +49,11 @@ pub struct DumpRehearsal {
     has_extended_time: bool,
     current_database: Option<String>,
     existing_databases: BTreeSet<String>,
+    dropped_databases: BTreeSet<String>,
     versioned_tables: BTreeMap<QualifiedName, RowEnd>,
     views: BTreeMap<QualifiedName, String>,
     /// Objects were loaded into the default database.
     pub uses_default_database: bool,
-    /// The dump has a `DROP DATABASE`.
-    pub drops_databases: bool,
 }
 
 impl DumpRehearsal {
@@ -91,6 +90,12 @@ impl DumpRehearsal {
         })
     }
 
+    /// Whether the dump drops each of its databases first, and so has all of their objects.
+    #[must_use]
+    pub fn drops_databases(&self) -> bool {
+        self.existing_databases.is_subset(&self.dropped_databases)
+    }
+
     /// What is run in place of the next statement.
     pub fn translate(&mut self, statement: Statement) -> Vec<Sql> {
         let is_in_system_database = is_system_database(&statement.database);
@@ -108,12 +113,13 @@ impl DumpRehearsal {
             Meaning::CreateDatabase {
                 name, or_replace, ..
             } => {
-                self.drops_databases |= or_replace;
+                self.dropped_databases
+                    .extend(or_replace.then(|| name.clone()));
                 self.existing_databases.insert(name);
                 vec![statement.into()]
             }
             Meaning::DropDatabase(name) => {
-                self.drops_databases = true;
+                self.dropped_databases.insert(name.clone());
                 self.current_database.take_if(|current| *current == name);
                 self.existing_databases.remove(&name);
                 self.views.retain(|view, _| view.database != name);
@@ -143,7 +149,7 @@ impl DumpRehearsal {
             name => name.to_owned(),
         };
         let mut translated = if object.database.is_some() {
-            Vec::from_iter(self.create_database(&database))
+            self.create_database(&database)
         } else {
             self.select_database(&database)
         };
@@ -176,9 +182,14 @@ impl DumpRehearsal {
         translated
     }
 
-    fn create_database(&mut self, name: &str) -> Option<Sql> {
+    fn create_database(&mut self, name: &str) -> Vec<Sql> {
         let is_new = self.existing_databases.insert(name.to_owned());
-        is_new.then(|| format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(name)).into())
+        let creation = format!("CREATE DATABASE IF NOT EXISTS {}", quote_name(name));
+        if is_new {
+            in_utf8(creation)
+        } else {
+            Vec::new()
+        }
     }
 
     fn select_database(&mut self, name: &str) -> Vec<Sql> {
@@ -186,12 +197,22 @@ impl DumpRehearsal {
             return Vec::new();
         }
         self.current_database = Some(name.to_owned());
-        let selection = Sql::from(format!("USE {}", quote_name(name)));
-        self.create_database(name)
-            .into_iter()
-            .chain([selection])
-            .collect()
+        let selection = in_utf8(format!("USE {}", quote_name(name)));
+        [self.create_database(name), selection].concat()
     }
+}
+
+/// The dump may have switched the session to another character set.
+fn in_utf8(statement: String) -> Vec<Sql> {
+    if statement.is_ascii() {
+        return vec![statement.into()];
+    }
+    let switch =
+        "SET @kubectl_mariadb_charset = @@character_set_client, character_set_client = utf8mb4";
+    let switch_back = "SET character_set_client = @kubectl_mariadb_charset";
+    [switch.to_owned(), statement, switch_back.to_owned()]
+        .map(Sql::from)
+        .into()
 }
 
 /// Earlier releases have dumped folders that are no databases.
@@ -296,7 +317,18 @@ mod tests {
                 "CREATE TABLE x.b (i INT)",
             ]
         );
-        assert!(rehearsal.uses_default_database && !rehearsal.drops_databases);
+        assert!(rehearsal.uses_default_database && !rehearsal.drops_databases());
+    }
+
+    #[test]
+    fn a_dump_is_partial_unless_it_drops_all_of_its_databases() {
+        let whole = "DROP DATABASE IF EXISTS a; CREATE DATABASE a;";
+        assert!(translate(whole).1.drops_databases());
+        assert!(
+            !translate(&format!("{whole} CREATE TABLE b.t (i INT);"))
+                .1
+                .drops_databases()
+        );
     }
 
     #[test]

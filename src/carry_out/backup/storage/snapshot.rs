@@ -80,6 +80,7 @@ impl<'a> NewSnapshot<'a> {
         mut told: impl FnMut(&str),
     ) -> Result<Backup, Why> {
         self.create(claim, true).await?;
+        let left_out = order.unreplicated_rows().await;
         let script = in_pod::plain_script(&[("datadir", datadir)], &[], SYNC);
         let sync = || in_pod::printed(self.api, &order.pod, &script, BLOCKS);
         // So that little remains to be written under the lock.
@@ -116,7 +117,7 @@ impl<'a> NewSnapshot<'a> {
             "the snapshot is taken, and {} commits again; waiting until it is ready to use",
             order.pod.name
         ));
-        self.complete(backup, told).await
+        self.complete(Backup { left_out, ..backup }, told).await
     }
 
     /// Returns its uid.

@@ -53,8 +53,13 @@ pub fn back_up_and_restore(stage: &Stage, reason: &str) -> Result<()> {
 
 /// The members cannot connect to port 4444 of any pod, as with a NetworkPolicy.
 pub fn port_blocked(stage: &Stage) -> Result<()> {
-    let _blocked = stage.faults.block_port(&stage.cluster.pods()?, 4444)?;
+    let block = || stage.faults.block_port(&stage.cluster.pods()?, 4444);
+    let blocked = block()?;
     replica::diverged(stage)?;
+
+    // The rebuilt replica has a new address.
+    drop(blocked);
+    let _blocked = block()?;
     back_up_and_restore(stage, "port 4444 is blocked")
 }
 

@@ -54,3 +54,20 @@ pub fn floats_and_accounts(stage: &Stage) -> Result<()> {
     ensure!(after == before, "{before} became {after}");
     cluster.sql(0, CLEANUP).map(drop)
 }
+
+/// Galera does not replicate the rows of a MyISAM table, and the backup is made on the last member.
+pub fn unreplicated_rows(stage: &Stage) -> Result<()> {
+    stage.cluster.sql(
+        0,
+        "CREATE DATABASE old; CREATE TABLE old.t (id INT PRIMARY KEY) ENGINE=MyISAM; \
+         INSERT INTO old.t VALUES (1), (2), (3)",
+    )?;
+
+    let lacking = run(stage, "backup create db -D old --to lacking -o json")?;
+    let is_named = ["old.t has on db-0", "--from db-0"].map(|text| lacking.stdout.contains(text));
+    ensure!(is_named == [true; 2], "{}", told(&lacking));
+
+    let whole = run(stage, "backup create db -D old --to whole --from db-0")?;
+    ensure!(!says(&whole, "does not replicate"), "{}", told(&whole));
+    stage.cluster.sql(0, "DROP DATABASE old").map(drop)
+}

@@ -35,6 +35,14 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
     groups.extend(backups(other));
     groups.extend(restores(one, other));
     groups.push(group(
+        Shape::new(Kind::Galera, other),
+        &[(
+            "exactness::unreplicated_rows",
+            KEEPS,
+            exactness::unreplicated_rows,
+        )],
+    ));
+    groups.push(group(
         Shape::new(Kind::Single, other),
         &[(
             "exactness::floats_and_accounts",
