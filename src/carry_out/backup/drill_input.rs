@@ -56,7 +56,7 @@ impl Drill {
         let load = async |open: Box<dyn FnOnce() -> Result<DumpReader, DumpError> + Send>| {
             let statements = translated_statements(open, Arc::clone(&rehearsal));
             let loaded = loader::load(self.api(), &self.pod, statements).await;
-            loaded.map_err(|error| Why::Failed(error.to_string()))
+            loaded.map_err(|error| Why::Failed(format!("the dump cannot be loaded: {error}")))
         };
         match input {
             Input::Local(path) => {
