@@ -1,7 +1,7 @@
 //! `backup create`, `backup verify` and `restore`.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde_json::json;
 
@@ -9,6 +9,7 @@ use crate::support::bucket::Store;
 use crate::support::program::{QUICK, Run, run, run_in, run_quickly};
 use crate::support::server::Server;
 use crate::support::world::dumps::Fate;
+use crate::support::world::tables::dump_of;
 use crate::support::world::{Cluster, Shared, World};
 
 fn replicating() -> Shared {
@@ -40,13 +41,6 @@ fn shown(run: &Run, server: &Server, folder: &Path) -> String {
 
 const CREATE: &[&str] = &["backup", "create", "db", "--to"];
 
-async fn made(server: &Server, folder: &Path) -> PathBuf {
-    let file = folder.join("db.sql.zst");
-    let run = with(server, CREATE, &file).await;
-    assert_eq!(run.exit, 0, "{}", run.stderr);
-    file
-}
-
 #[tokio::test]
 async fn a_backup_is_a_whole_file_and_its_description() {
     let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
@@ -55,7 +49,10 @@ async fn a_backup_is_a_whole_file_and_its_description() {
     let run = with(&server, CREATE, &file).await;
     insta::assert_snapshot!("create", shown(&run, &server, folder.path()));
     assert_eq!(files(folder.path()), ["db.sql.zst", "db.sql.zst.json"]);
-    assert_eq!(fs::read_to_string(&file).unwrap(), "all rows");
+    assert_eq!(
+        fs::read_to_string(&file).unwrap(),
+        dump_of("shop", "all rows")
+    );
     let mode = std::os::unix::fs::PermissionsExt::mode(&fs::metadata(&file).unwrap().permissions());
     assert_eq!(mode & 0o777, 0o600, "others could read it");
     let again = with(&server, CREATE, &file).await;
@@ -67,7 +64,7 @@ async fn a_backup_is_a_whole_file_and_its_description() {
     assert_eq!(with(&server, &["backup", "verify"], &file).await.exit, 0);
     let list = with(&server, &["backup", "list"], folder.path()).await;
     insta::assert_snapshot!("list", shown(&list, &server, folder.path()));
-    fs::write(&file, "all rowz").unwrap();
+    fs::write(&file, dump_of("shop", "all rowz")).unwrap();
     let damaged = with(&server, &["backup", "verify"], &file).await;
     assert!(
         damaged.exit == 1 && damaged.stderr.contains("its checksum differs"),
@@ -176,7 +173,7 @@ async fn backups_on_a_volume_are_made_listed_and_restored() {
         status.stdout
     );
 
-    world.lock().backups.files.get_mut("monday").unwrap().0 = "all rowz".to_owned();
+    world.lock().backups.files.get_mut("monday").unwrap().0 = dump_of("shop", "all rowz");
     let damaged = ended(&server, &["backup", "verify", "pvc/backups/monday"]).await;
     assert!(
         damaged.exit == 1 && damaged.stderr.contains("its checksum differs"),
@@ -203,7 +200,10 @@ async fn with_a_blocked_port_a_backup_reaches_the_volume_through_exec() {
         "{}",
         made.stderr
     );
-    assert_eq!(world.lock().backups.files["a"].0, "all rows");
+    assert_eq!(
+        world.lock().backups.files["a"].0,
+        dump_of("shop", "all rows")
+    );
 }
 
 #[tokio::test]
@@ -254,7 +254,10 @@ async fn backups_in_a_bucket_are_made_listed_and_restored() {
     );
     let made = run(&["backup", "create", "db", "--to", "s3://shop/a/monday"]).await;
     assert_eq!(made.exit, 0, "{}", made.stderr);
-    assert_eq!(store.objects.lock().unwrap().kept["a/monday"], b"all rows");
+    assert_eq!(
+        store.objects.lock().unwrap().kept["a/monday"],
+        dump_of("shop", "all rows").as_bytes()
+    );
     let again = run(&["backup", "create", "db", "--to", "s3://shop/a/monday"]).await;
     assert!(
         again.exit == 1 && again.stderr.contains("s3://shop/a/monday exists already"),
@@ -294,12 +297,10 @@ async fn backups_in_a_bucket_are_made_listed_and_restored() {
 
     world.lock().cluster("db").databases.hold = "newer rows".to_owned();
     let before = folder.path().join("before").to_str().unwrap().to_owned();
-    store
-        .objects
-        .lock()
-        .unwrap()
-        .kept
-        .insert("a/monday".to_owned(), b"all rowz".to_vec());
+    store.objects.lock().unwrap().kept.insert(
+        "a/monday".to_owned(),
+        dump_of("shop", "all rowz").into_bytes(),
+    );
     let restore = [
         "restore",
         "db",
@@ -315,12 +316,10 @@ async fn backups_in_a_bucket_are_made_listed_and_restored() {
         "{}",
         damaged.stderr
     );
-    store
-        .objects
-        .lock()
-        .unwrap()
-        .kept
-        .insert("a/monday".to_owned(), b"all rows".to_vec());
+    store.objects.lock().unwrap().kept.insert(
+        "a/monday".to_owned(),
+        dump_of("shop", "all rows").into_bytes(),
+    );
     let restored = run(&restore).await;
     assert_eq!(restored.exit, 0, "{}", restored.stderr);
     assert_eq!(world.lock().cluster("db").databases.hold, "all rows");
@@ -395,7 +394,7 @@ async fn a_physical_backup_is_continued_to_a_time() {
     insta::assert_snapshot!("extracted", shown(&extracted, &server, folder.path()));
     assert_eq!(
         fs::read_to_string(&dump).unwrap(),
-        "all rows, and later ones"
+        dump_of("shop", "all rows, and later ones")
     );
     assert_eq!(
         world.lock().backups.replayed,
@@ -407,80 +406,9 @@ async fn a_physical_backup_is_continued_to_a_time() {
     )
     .await;
     assert!(
-        dry.exit == 2 && dry.stderr.contains("`backup extract`"),
+        dry.exit == 0 && dry.stdout.contains("replaces shop as a whole"),
         "{}",
-        dry.stderr
-    );
-}
-
-#[tokio::test]
-async fn a_restore_keeps_what_it_replaces() {
-    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
-    let server = world.serve().await;
-    let file = made(&server, folder.path()).await;
-    world.lock().cluster("db").databases.hold = "newer rows".to_owned();
-    let before = folder.path().join("before");
-    let restore = [
-        "restore",
-        "db",
-        "-y",
-        "--save-to",
-        before.to_str().unwrap(),
-        "--from",
-    ];
-    let run = with(&server, &restore, &file).await;
-    insta::assert_snapshot!("restore", shown(&run, &server, folder.path()));
-    let holds = || world.lock().cluster("db").databases.hold.clone();
-    let is_open = || {
-        !world
-            .lock()
-            .cluster("db")
-            .as_replication()
-            .takes_no_writes()
-    };
-    assert_eq!((holds().as_str(), is_open()), ("all rows", true));
-    assert_eq!(
-        with(&server, &["restore", "db", "-y", "--from"], &before)
-            .await
-            .exit,
-        0
-    );
-    assert_eq!((holds().as_str(), is_open()), ("newer rows", true));
-}
-
-#[tokio::test]
-async fn a_restore_that_stops_halfway_can_be_reverted() {
-    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
-    let server = world.serve().await;
-    let file = made(&server, folder.path()).await;
-    world.lock().cluster("db").databases.hold = "newer rows".to_owned();
-    world.lock().cluster("db").databases.is_full = true;
-    let run = with(&server, &["restore", "db", "-y", "--from"], &file).await;
-    assert_eq!(run.exit, 1, "{}", run.stderr);
-    let told = run.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        told.contains("is full")
-            && told.contains("clients cannot write")
-            && told.contains("operation abort"),
-        "{told}"
-    );
-    assert!(
-        world
-            .lock()
-            .cluster("db")
-            .as_replication()
-            .takes_no_writes(),
-        "the databases are incomplete"
-    );
-    let aborted = run_quickly(&server, &["operation", "abort", "db", "-y"]).await;
-    assert_eq!(aborted.exit, 0, "{}{}", aborted.stdout, aborted.stderr);
-    assert_eq!(world.lock().cluster("db").databases.hold, "newer rows");
-    assert!(
-        !world
-            .lock()
-            .cluster("db")
-            .as_replication()
-            .takes_no_writes()
+        dry.text(&server)
     );
 }
 
@@ -540,33 +468,6 @@ async fn flags_that_contradict_each_other_are_refused() {
             .chain(flags.split(' '))
             .collect();
         assert_eq!(ended(&server, &args).await.exit, 2, "{flags}");
-    }
-}
-
-#[tokio::test]
-async fn a_dump_of_another_program_is_restored_only_through_a_temporary_server() {
-    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
-    let (server, file) = (
-        world.serve().await,
-        folder.path().join("backup.2026-01-02T03:00:00Z.sql"),
-    );
-    for (rows, exit, afterwards) in [
-        ("damaged rows", 1, "all rows"),
-        ("older rows", 0, "older rows"),
-    ] {
-        fs::write(&file, rows).unwrap();
-        assert_eq!(
-            with(&server, &["backup", "verify"], &file).await.exit,
-            4,
-            "it has no checksum"
-        );
-        let run = with(&server, &["restore", "db", "-y", "--from"], &file).await;
-        assert_eq!(
-            (run.exit, world.lock().cluster("db").databases.hold.as_str()),
-            (exit, afterwards),
-            "{}",
-            run.stderr
-        );
     }
 }
 

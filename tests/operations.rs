@@ -28,6 +28,7 @@ mod replace;
 mod replaced_pods;
 mod replica;
 mod replica_logins;
+mod restore;
 mod scale;
 mod screens;
 mod seeding;

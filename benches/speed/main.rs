@@ -15,6 +15,7 @@ use support::Server;
 use support::tls::Certificates;
 use support::world::{Cluster, World};
 
+mod backup;
 mod bare;
 mod dead;
 mod delay;
@@ -99,6 +100,14 @@ fn all(words: &[String]) -> Result<()> {
     if wanted("weight") {
         report.section("Size, memory, start-up");
         weight::measure(&mut report, &runtime, &program, place.as_ref())?;
+    }
+    // It takes minutes, so it runs only if it is named.
+    if let Some(place) = place
+        .as_ref()
+        .filter(|_| !words.is_empty() && wanted("backup"))
+    {
+        report.section("Backup and restore, against the same programs by `kubectl exec`");
+        backup::measure(&mut report, &program, place)?;
     }
     if place.is_none() {
         report.note("Without a real cluster: `cargo bed bench` measures the rest.");

@@ -15,6 +15,7 @@ use crate::decide::operation::bootstrap::bootstrap_name;
 use crate::decide::operation::learned::{Learned, Tried};
 use crate::decide::operation::memo::Written;
 use crate::decide::operation::stopped::{BootstrapNode, Closed};
+use crate::decide::operation::task::Task;
 use crate::model::disk::{Disk, StateFile};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{NodeReady, Pod, StatefulSet};
@@ -42,6 +43,8 @@ pub struct Hands<'a> {
     pub written: Written,
     /// Whether helper pods may overlap.
     pub overlap: bool,
+    /// Of the operation, if it has begun.
+    pub task: Option<Task>,
 }
 
 /// Files that were read, and those that could not be, as in [`Learned`].
@@ -301,8 +304,12 @@ impl Hands<'_> {
                 databases,
                 drops,
             } if !dry_run => {
-                Box::pin(self.load(seen, *ordinal, (file, dump.as_ref()), databases, drops))
-                    .await?;
+                let loading = self.load(seen, *ordinal, (file, dump.as_ref()), databases, drops);
+                return Box::pin(loading).await.map(Learned::of_restore);
+            }
+            Action::Restore { ordinal, step } if !dry_run => {
+                let running = self.restore_step(seen, *ordinal, *step);
+                return Box::pin(running).await.map(Learned::of_restore);
             }
             Action::Lead {
                 services,
@@ -358,6 +365,7 @@ impl Hands<'_> {
             | Action::Seal { .. }
             | Action::Save { .. }
             | Action::Load { .. }
+            | Action::Restore { .. }
             | Action::Follow { .. }
             | Action::Apply { .. }
             | Action::Promote { .. }

@@ -2,11 +2,12 @@
 //! of an administrator. Replicas have them disabled, also those that an administrator has disabled on the primary.
 
 use crate::api::PodRef;
-use crate::api::sql::connection::{PLAIN, literal};
+use crate::api::sql::connection::PLAIN;
 use crate::api::sql::xml::Value;
 use crate::api::writes::Denied;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
+use crate::model::sql::literal;
 
 use super::act::Hands;
 use super::server::Connection;

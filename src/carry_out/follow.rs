@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::{join_all, try_join_all};
 
-use crate::api::sql::connection::{PLAIN, literal};
+use crate::api::sql::connection::PLAIN;
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
 use crate::decide::operation::action::{PrimaryMove, SemiSyncWait};
@@ -17,6 +17,7 @@ use crate::model::replica::IoThread;
 use crate::model::replica_login::LoginError;
 use crate::model::snapshot::Snapshot;
 use crate::model::source::upstream;
+use crate::model::sql::literal;
 
 use super::act::Hands;
 use super::events::disable;

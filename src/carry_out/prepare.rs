@@ -181,6 +181,7 @@ impl Preparation<'_> {
             set,
             written: ready.memo.written.clone(),
             overlap: false,
+            task: None,
         };
         let mut answers = Vec::new();
         for step in &ready.plan.steps {

@@ -10,6 +10,7 @@ use super::backup::place;
 use super::duration;
 use super::pod_name::PodName;
 use super::write::Write;
+use crate::decide::restore::scope::Selection;
 use crate::model::backup::place::Place;
 use crate::model::target_name::TargetName;
 
@@ -149,19 +150,23 @@ pub struct SwitchoverArgs {
     pub whole: Whole,
 }
 
-/// Replace databases by those of a backup
+/// Restore a backup or any SQL dump
 ///
-/// Loads a backup into the running cluster. Clients cannot write meanwhile. What the databases hold now is saved to a local file first:
-/// `operation abort` loads that file again. Other databases, accounts and privileges stay as they are.
+/// The result is that of `mariadb DB < FILE`: what the file does not contain stays. A backup of `backup create` replaces its databases as a
+/// whole. The plan lists what is replaced and dropped.
 ///
-/// Other backups than dumps of `backup create` become such a dump first, as `backup extract` makes it.
+/// The dump is loaded into staging databases on the cluster, while clients continue to write. When the cluster has accepted all of it, the
+/// tables are swapped, and what was replaced is saved to a local file. A file that changes existing tables, or a cluster without room for a
+/// second copy, is loaded in place instead, while clients cannot write.
+///
+/// A physical backup or a snapshot becomes a dump first, as `backup extract` makes it.
 ///
 /// `--method physical` replaces the data directories instead: much faster for large databases, and possible while the servers are down. It
 /// stops the cluster, and archives the old data on new PVCs, which stay until you delete them.
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("0")))]
 pub struct Restore {
-    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME; -: stdin
     #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = place(), help_heading = "Changes")]
     pub from: Place,
     /// How the backup is restored
@@ -170,7 +175,22 @@ pub struct Restore {
     /// The databases as they were at the end of this second: 2026-12-24T14:31:59Z, or with an offset such as +01:00
     #[arg(long, value_name = "TIME", help_heading = "Changes")]
     pub to_time: Option<Timestamp>,
-    /// Local file for what the databases hold now [default: beside a local backup, else in the current folder]
+    /// Restore only this database of the backup; may be repeated [default: all]
+    #[arg(short = 'D', long, value_name = "NAME", help_heading = "Changes")]
+    pub database: Vec<String>,
+    /// Restore only this table or view, with its triggers; may be repeated
+    #[arg(long, value_name = "DB.TABLE", value_parser = parse_table, help_heading = "Changes")]
+    pub table: Vec<(String, String)>,
+    /// Restore under this name; also the database for a file that names none
+    #[arg(long, value_name = "DB", help_heading = "Changes")]
+    pub into: Option<String>,
+    /// Replace the databases as a whole: drop what the file does not contain
+    #[arg(long, conflicts_with = "table", help_heading = "Changes")]
+    pub replace: bool,
+    /// Create the accounts of the backup that the cluster lacks [default: only in a cluster without tables]
+    #[arg(long, help_heading = "Changes")]
+    pub accounts: bool,
+    /// Local file for what is replaced [default: beside a local backup, else in the current folder]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Changes")]
     pub save_to: Option<PathBuf>,
     /// With --method physical: number of members of a StatefulSet that is scaled to 0
@@ -178,6 +198,39 @@ pub struct Restore {
     pub replicas: Option<u32>,
     #[command(flatten)]
     pub whole: Whole,
+}
+
+impl Restore {
+    /// `--from -`.
+    #[must_use]
+    pub fn reads_stdin(&self) -> bool {
+        matches!(&self.from, Place::Local(file) if file.as_os_str() == "-")
+    }
+
+    #[must_use]
+    pub fn selection(&self) -> Selection {
+        Selection {
+            databases: self.database.clone(),
+            tables: self.table.clone(),
+            into: self.into.clone(),
+            replaces_databases: self.replace,
+            creates_accounts: self.accounts,
+        }
+    }
+}
+
+/// `shop.orders`, or with backquotes around a name that contains a dot.
+fn parse_table(text: &str) -> Result<(String, String), &'static str> {
+    let parts = match text.strip_prefix('`') {
+        Some(quoted) => quoted.split_once("`."),
+        None => text.split_once('.'),
+    };
+    match parts.map(|(database, table)| (database, table.trim_matches('`'))) {
+        Some((database, table)) if !database.is_empty() && !table.is_empty() => {
+            Ok((database.to_owned(), table.to_owned()))
+        }
+        _ => Err("write DB.TABLE, with backquotes around a name that contains a dot"),
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

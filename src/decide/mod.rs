@@ -10,6 +10,7 @@ pub mod finding;
 pub mod helper;
 pub mod operation;
 pub mod recover;
+pub mod restore;
 pub mod route;
 pub mod rules;
 pub mod schedules;

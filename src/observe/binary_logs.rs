@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 
-use crate::api::sql::connection::{Connection, PLAIN, literal};
+use crate::api::sql::connection::{Connection, PLAIN};
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
 use crate::model::binary_log::LogStart;
@@ -10,6 +10,7 @@ use crate::model::fact::Fact;
 use crate::model::gtid::GtidList;
 use crate::model::server::Server;
 use crate::model::snapshot::Snapshot;
+use crate::model::sql::literal;
 
 use super::depth::{Depth, within};
 

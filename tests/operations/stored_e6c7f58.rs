@@ -177,6 +177,8 @@ impl Interrupted {
             )
             .await;
             world.lock().cluster("db").databases.hold = "newer rows".to_owned();
+            // The release loaded every dump in place.
+            world.lock().cluster("db").databases.filters_binary_log = true;
         }
 
         let stored = self.stored_operation();

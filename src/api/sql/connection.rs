@@ -12,14 +12,8 @@ use crate::model::sql::Quoting;
 /// The time limit for a connection.
 const OPENING: Duration = Duration::from_secs(20);
 
-/// With the default `sql_mode`, `\` escapes characters in strings. [`literal`] relies on that.
+/// With the default `sql_mode`, `\` escapes characters in strings. [`literal`](crate::model::sql::literal) relies on that.
 pub const PLAIN: &str = "SET SESSION sql_mode = ''";
-
-/// A string literal, after [`PLAIN`].
-#[must_use]
-pub fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"))
-}
 
 /// Another client holds a lock for longer than the time limit (`ER_LOCK_WAIT_TIMEOUT`): the beginning of [`Denied::Refused`].
 pub const LOCKED: &str = "1205 ";

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::sql::connection::{Connection, PLAIN, literal};
+use crate::api::sql::connection::{Connection, PLAIN};
 use crate::api::writes::Denied;
 use crate::api::{Api, PodRef};
 use crate::model::backup::catalog::{
     Catalog, CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, Grantee, LocalTable,
     QualifiedName, Relation, TableKind,
 };
+use crate::model::sql::literal;
 
 /// `CHECKSUM TABLE` blocks the writers of a table while it reads it.
 const MAX_CHECKSUM_BYTES: u64 = 16 << 20;

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 use crate::api::PodRef;
-use crate::api::sql::connection::{Connection, literal};
+use crate::api::sql::connection::Connection;
 use crate::api::transfer::value;
 use crate::api::writes::{Denied, Resource, create, delete, read, read_all};
 use crate::carry_out::act::{Hands, placed};
@@ -29,6 +29,7 @@ use crate::model::grastate::Grastate;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
+use crate::model::sql::literal;
 use crate::model::undertaking::JOURNAL_LABEL;
 
 use super::drill::Drill;

@@ -51,8 +51,17 @@ impl Run<'_> {
             }
             None => {
                 let hands = self.hands(held);
-                self.beating(held, Box::pin(hands.act(&step.act, seen, false)))
-                    .await?
+                let acting = async {
+                    tokio::select! {
+                        acted = hands.act(&step.act, seen, false) => Some(acted),
+                        () = self.interrupted(), if step.act.is_interruptible() => None,
+                    }
+                };
+                match self.beating(held, Box::pin(acting)).await? {
+                    Some(acted) => acted,
+                    None if self.is_late() => return Err(self.timed_out(held, &step.say).await),
+                    None => return Err(leave(held, OperationEnd::Stopped { after: None }).await),
+                }
             }
         };
         progress.since = Instant::now();
@@ -69,6 +78,13 @@ impl Run<'_> {
         match acted {
             Ok(learned) => self.acted(held, seen, step, &learned).await,
             Err(denied) => self.denied(held, progress, step, denied, tell).await,
+        }
+    }
+
+    /// Ends after Ctrl-C, or at the time limit of the command.
+    async fn interrupted(&self) {
+        while self.interrupts.get() == 0 && !self.is_late() {
+            tokio::time::sleep(self.pace.check).await;
         }
     }
 
@@ -138,6 +154,7 @@ impl Run<'_> {
             set: self.set,
             written,
             overlap,
+            task: held.operation().map(|operation| operation.task.clone()),
         }
     }
 
@@ -270,6 +287,15 @@ impl Run<'_> {
                 self.pace.check,
             );
             helpers.outlive(&self.target.name).await;
+        }
+        let failure = held
+            .operation()
+            .and_then(|operation| operation.task.failure());
+        if let Some(message) = failure.filter(|_| !aborted) {
+            return match held.end(Outcome::Refused).await {
+                Ok(()) => OperationEnd::Failed(Failure::new(Kind::Other, message)),
+                Err(why) => unwritten(why),
+            };
         }
         let outcome = if aborted {
             Outcome::Aborted

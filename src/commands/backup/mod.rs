@@ -23,5 +23,4 @@ pub use prune::prune;
 pub use schedule::schedule;
 pub use show::show;
 pub(super) use site::Site;
-pub(super) use storages::Storages;
 pub use stored::{list, verify};

@@ -247,7 +247,9 @@ pub async fn carry_out(
         return answer;
     }
     let writers = Box::pin(writers_at_end(&run, operation, &end)).await;
+    let has_reverted_itself = held.journal.current.is_none() && operation.task.failure().is_some();
     match end {
+        OperationEnd::Failed(failure) if has_reverted_itself => Err(failure),
         OperationEnd::Failed(failure) => {
             let failure = told.failed(failure, held.journal.current.as_ref());
             Err(match writers {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::backup::catalog::QualifiedName;
 use crate::model::backup::{is_database_name, is_own};
+use crate::model::dump::inventory::SYSTEM_TABLES;
 use crate::model::dump::meaning::{Assignment, Meaning, ObjectKind, ObjectName, Variable};
 use crate::model::dump::versioning::RowEnd;
 use crate::model::dump::{Sql, Statement, quote_name};
@@ -17,18 +18,6 @@ pub const DEFAULT_DATABASE: &str = "dump";
 /// A database, a table, a view, a function or a definer does not exist.
 const MISSING_OBJECT: &str = "1049, 1146, 1305, 1356, 1449";
 const ANY_ERROR: &str = "SQLEXCEPTION";
-
-/// The tables of `mysql` with accounts and routines. All others belong to the server of the dump.
-const ACCOUNT_TABLES: [&str; 8] = [
-    "global_priv",
-    "db",
-    "tables_priv",
-    "columns_priv",
-    "procs_priv",
-    "proxies_priv",
-    "roles_mapping",
-    "proc",
-];
 
 /// How mariadb-dump sets the time zone of a scheduled event.
 const EVENT_ZONE: &[u8] = b"/*!50003 SET time_zone ";
@@ -257,7 +246,7 @@ fn translate_account_rows(statement: &Statement, table: &ObjectName) -> Option<S
     let is_insert =
         statement.text.starts_with(b"INSERT ") || statement.text.starts_with(b"REPLACE ");
     let has_accounts =
-        statement.database_of(table) == "mysql" && ACCOUNT_TABLES.contains(&table.name.as_str());
+        statement.database_of(table) == "mysql" && SYSTEM_TABLES.contains(&table.name.as_str());
     (is_insert && has_accounts).then(|| {
         let head = format!("INSERT IGNORE INTO mysql.{}", table.name);
         let insert = Sql {

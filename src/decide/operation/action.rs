@@ -11,6 +11,7 @@ use crate::model::names::{Ordinal, Target};
 use crate::model::operator::Steering;
 
 use super::replace::files::{FileAction, RestoreVolumes};
+use super::restore::staged::RestoreStep;
 use super::stopped::{BootstrapNode, Stopped};
 
 /// The ordinals of a StatefulSet, `[start, start + replicas)`.
@@ -302,6 +303,8 @@ pub enum Action {
         databases: Vec<String>,
         drops: Vec<String>,
     },
+    /// A step of a restore through staging databases, on this server.
+    Restore { ordinal: Ordinal, step: RestoreStep },
     /// A part of a physical restore.
     Files {
         volumes: Box<RestoreVolumes>,
@@ -488,6 +491,10 @@ impl Action {
                 changes: false,
                 ..NOTE
             },
+            Self::Restore { .. } => Nature {
+                checks: Checks::One,
+                ..NOTE
+            },
             Self::Save { .. } => Nature {
                 checks: Checks::Two,
                 changes: false,
@@ -562,6 +569,18 @@ impl Action {
         matches!(
             self,
             Self::EndBootstrap { .. } | Self::WhenScaled { delete: true }
+        )
+    }
+
+    /// Whether it may be left at any moment, because it changes nothing that clients use.
+    #[must_use]
+    pub const fn is_interruptible(&self) -> bool {
+        matches!(
+            self,
+            Self::Restore {
+                step: RestoreStep::Stage,
+                ..
+            }
         )
     }
 

@@ -138,6 +138,9 @@ fn changed(seen: &Snapshot, operation: &Operation) -> Vec<String> {
             restoring.save_to
         ));
     }
+    if let Task::Staging(restore) = &operation.task {
+        lines.extend(restore.leftovers());
+    }
     if let Task::Replacing(replacing) = &operation.task {
         let partial =
             "data directories: may be partly replaced, so that no server must start on them";
@@ -365,6 +368,10 @@ impl Guide<'_> {
                 {
                     self.plugin(&["restore", name, "--from", &restoring.save_to]);
                 }
+            }
+            Task::Staging(restore) => {
+                let query = format!("SHOW DATABASES LIKE '{}%'", restore.job.scope.control);
+                self.plugin(&["sql", name, "-e", &query]);
             }
             Task::Scale(scale) => {
                 self.plugin(&["scale", name, "--replicas", &scale.replicas.to_string()]);

@@ -36,7 +36,7 @@ pub enum Intent {
     Restart(Option<Ordinal>),
     Switchover(Promotion),
     Failover(failover::FailoverRequest),
-    Restore(Box<restore::Replacement>),
+    Restore(Box<restore::RestoreRequest>),
     Replace(Box<ReplaceRequest>),
     /// With the loss that is accepted.
     Prune(Option<Loss>),
@@ -118,7 +118,7 @@ impl Intent {
             Self::Upgrade(asked) => asked.flags(),
             Self::Switchover(asked) => asked.flags(),
             Self::Failover(asked) => asked.flags(),
-            Self::Restore(asked) => asked.flags(),
+            Self::Restore(asked) => asked.flags.clone(),
             Self::Replace(asked) => asked.flags(),
             Self::Prune(accepted) => accepted.as_ref().map_or_else(String::new, |loss| {
                 format!(" --accept-data-loss={}", loss.0)
@@ -183,7 +183,9 @@ impl Intent {
             return Ok(Beginning::Refuse(refusal));
         }
         let beginning = self.of_its_kind(seen, custody, stopped)?;
-        Ok(if goal.steers() {
+        // Staging changes no setting that the operator would revert.
+        let is_staged = matches!(beginning, Beginning::Begin(_, Task::Staging(_)));
+        Ok(if goal.steers() && !is_staged {
             beginning.with(|memo| steering::steered(seen, memo))
         } else {
             beginning
@@ -238,9 +240,7 @@ impl Intent {
             Self::Expand(size) => {
                 expand::begin(size, seen)?.map(|own| Task::Expanding(Box::new(own)))
             }
-            Self::Restore(asked) => {
-                restore::begin(asked, seen).map(|restoring| Task::Restoring(Box::new(restoring)))
-            }
+            Self::Restore(asked) => restore::begin(asked, seen),
         })
     }
 }

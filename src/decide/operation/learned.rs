@@ -14,6 +14,7 @@ use crate::model::outside::OutsideVolume;
 use crate::model::recovered::Recovered;
 use crate::model::version::Version;
 
+use super::restore::staged::StepResult;
 use super::stopped::Closed;
 
 /// The results of a step.
@@ -36,8 +37,19 @@ pub struct Learned {
     pub unwritable: Option<Duration>,
     /// What databases held before a restore.
     pub saved: Option<Saved>,
+    pub restore_step: Option<StepResult>,
     /// PVCs that were created, and their uids.
     pub claims: BTreeMap<String, String>,
+}
+
+impl Learned {
+    #[must_use]
+    pub fn of_restore(result: StepResult) -> Self {
+        Self {
+            restore_step: Some(result),
+            ..Self::default()
+        }
+    }
 }
 
 /// The result of starting the image once without any volume.

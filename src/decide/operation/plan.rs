@@ -10,6 +10,7 @@ use crate::decide::rules::galera::NO_PRIMARY_SEEN;
 
 use super::action::{Action, Range};
 use super::replace::files::FileAction;
+use super::restore::staged::RestoreStep;
 
 /// What a decider returns.
 #[derive(Clone, Debug, PartialEq)]
@@ -77,6 +78,10 @@ impl Plan {
                 matches!(
                     step.act,
                     Action::Load { .. }
+                        | Action::Restore {
+                            step: RestoreStep::SaveReplaced,
+                            ..
+                        }
                         | Action::Files {
                             action: FileAction::Replace { .. },
                             ..

@@ -31,6 +31,11 @@ pub trait Procedure {
         reverted
     }
 
+    /// Why it has failed and reverted itself, once nothing is left to do.
+    fn failure(&self) -> Option<String> {
+        None
+    }
+
     /// The result for each PVC of the cluster `name`, which is shown instead of any other. `why`: the reason for an early end.
     fn volume_report(
         &self,

@@ -15,7 +15,8 @@ use super::rebuild::replica::Renewed;
 use super::recover::Recovering;
 use super::replace::Replacing;
 use super::restart::Restart;
-use super::restore::Restoring;
+use super::restore::in_place::Restoring;
+use super::restore::staged::StagedRestore;
 use super::scale::Scale;
 use super::start::Starting;
 use super::stop::Stopping;
@@ -43,14 +44,17 @@ pub enum Task {
     Operated(Operated),
     /// A switchover, or a failover.
     Switchover(Box<Switchover>),
+    /// A restore into the databases in use.
     Restoring(Box<Restoring>),
+    /// A restore through staging databases.
+    Staging(Box<StagedRestore>),
     Replacing(Box<Replacing>),
     Pruning(Box<Pruning>),
     Expanding(Box<Expanding>),
 }
 
 /// The variants of [`Task`] with data, as the journal names them.
-const KINDS: [&str; 11] = [
+const KINDS: [&str; 12] = [
     "rebuild",
     "renewed",
     "upgrade",
@@ -59,6 +63,7 @@ const KINDS: [&str; 11] = [
     "operated",
     "switchover",
     "restoring",
+    "staging",
     "replacing",
     "pruning",
     "expanding",
@@ -117,6 +122,7 @@ impl Deref for Task {
             Self::Scale(own) => own.as_ref(),
             Self::Switchover(own) => own.as_ref(),
             Self::Restoring(own) => own.as_ref(),
+            Self::Staging(own) => own.as_ref(),
             Self::Replacing(own) => own.as_ref(),
             Self::Pruning(own) => own.as_ref(),
             Self::Expanding(own) => own.as_ref(),
@@ -140,6 +146,7 @@ impl DerefMut for Task {
             Self::Scale(own) => own.as_mut(),
             Self::Switchover(own) => own.as_mut(),
             Self::Restoring(own) => own.as_mut(),
+            Self::Staging(own) => own.as_mut(),
             Self::Replacing(own) => own.as_mut(),
             Self::Pruning(own) => own.as_mut(),
             Self::Expanding(own) => own.as_mut(),

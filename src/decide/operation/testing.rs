@@ -17,7 +17,7 @@ use super::memo::{Choice, Memo};
 use super::plan::{Decision, Plan, Refusal};
 use super::rebuild::Rebuild;
 use super::rebuild::replica::Renewed;
-use super::restore::Restoring;
+use super::restore::in_place::Restoring;
 use super::scale::Scale;
 use super::switchover::{Promotion, Switchover, failover};
 use super::task::Task;

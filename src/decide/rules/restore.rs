@@ -7,8 +7,9 @@ rules! {
 Upgrade the cluster first, or restore into one that runs at least the series of the backup.";
 
     NO_TARGET = "MDB804", Error, "The backup cannot be loaded into this cluster now",
-    "A restore loads the dump into the primary, or into a Synced Galera member, and the other servers receive it from there. Until it is done, \
-no client may write: otherwise writes would be lost, or break the restore. So every server must respond, to be made read-only.
+    "A restore loads the dump into the primary, or into a Synced Galera member, and the other servers receive it from there. Every server \
+must respond if the dump is loaded in place, because all are made read-only then, or if it has functions that require \
+`log_bin_trust_function_creators`.
 
 Repair the cluster first: `kubectl mariadb status` shows how. `--method physical` restores a physical backup or a snapshot \
 also while servers are down. For a dump, create a new cluster and restore into it.";

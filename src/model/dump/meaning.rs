@@ -23,7 +23,7 @@ pub enum Meaning {
     TransactionControl,
     /// It changes the server and no database: `CHANGE MASTER`, `FLUSH`, `INSTALL PLUGIN`.
     Administration,
-    /// `SELECT` or `SHOW`.
+    /// `SELECT`, `SHOW` and the like.
     Query,
     CreateDatabase {
         name: String,
@@ -58,6 +58,34 @@ pub enum Meaning {
     LoadFile,
     /// Anything else, which may change any database.
     Other,
+}
+
+impl Meaning {
+    /// Converts the names of databases, tables and views to lower case.
+    pub(super) fn fold_names(&mut self) {
+        let fold = |kind: ObjectKind, object: &mut ObjectName| {
+            object.database = object.database.as_deref().map(str::to_lowercase);
+            if kind != ObjectKind::Trigger {
+                object.name = object.name.to_lowercase();
+            }
+        };
+        match self {
+            Self::CreateDatabase { name, .. }
+            | Self::AlterDatabase {
+                name: Some(name), ..
+            }
+            | Self::DropDatabase(name) => *name = name.to_lowercase(),
+            Self::Create(creation) => {
+                fold(creation.kind, &mut creation.name);
+                if let Some(table) = &mut creation.table {
+                    fold(ObjectKind::Table, table);
+                }
+            }
+            Self::Drop { kind, names } => names.iter_mut().for_each(|name| fold(*kind, name)),
+            Self::AlterTable(table) | Self::Rows { table, .. } => fold(ObjectKind::Table, table),
+            _ => {}
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -210,6 +238,15 @@ pub enum Variable {
     Global(String),
 }
 
+impl Variable {
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::User(name) | Self::Session(name) | Self::Global(name) => name,
+        }
+    }
+}
+
 impl Assignment {
     /// The tokens after the equals sign.
     pub fn value<'a>(&self, statement: &'a Statement) -> impl Iterator<Item = Token<'a>> {
@@ -257,7 +294,9 @@ pub(super) fn classify(text: &[u8], quoting: Quoting) -> Meaning {
                 change: RowChange::Overwrite,
             })
         }
-        "SELECT" | "SHOW" => Some(Meaning::Query),
+        "SELECT" | "SHOW" | "DESCRIBE" | "DESC" | "EXPLAIN" | "CHECK" | "CHECKSUM" => {
+            Some(Meaning::Query)
+        }
         "GRANT" | "REVOKE" => tokens
             .skip_past(&["TO", "FROM"])
             .map(|_| parse_accounts(tokens, false)),

@@ -2,6 +2,7 @@
 //!
 //! Everything here works on bytes: a dump may be in any character set, and may contain raw BLOBs.
 
+pub mod inventory;
 pub mod meaning;
 mod reader;
 mod split;
@@ -15,7 +16,7 @@ mod tests;
 use std::fmt;
 use std::sync::Arc;
 
-pub use reader::{DumpReader, OpenSource, Statement};
+pub use reader::{DumpReader, OpenSource, ReadOptions, Statement};
 
 /// The largest statement in bytes: no server accepts a larger packet.
 pub const MAX_STATEMENT: usize = 1 << 30;
@@ -83,6 +84,8 @@ pub enum DumpError {
     TooLarge(Location),
     #[error("{command} in {at} is a command of the mariadb client, not SQL: remove it")]
     ClientCommand { at: Location, command: String },
+    #[error("the statement in {0} lacks its delimiter")]
+    MissingDelimiter(Location),
     #[error("DELIMITER in {0} requires one word without backslashes, such as //")]
     Delimiter(Location),
     #[error("`source {name}` in {at} cannot be followed: {reason}")]

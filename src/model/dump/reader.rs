@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::model::sql::Quoting;
 
 use super::meaning::{Assignment, Meaning, ObjectName, Variable, classify};
@@ -31,6 +33,16 @@ const ANSI_MODES: [&str; 7] = [
 /// Opens the file that a `source` command names.
 pub type OpenSource = Box<dyn Fn(&str) -> Result<Chunks, DumpError> + Send>;
 
+/// What the meaning of a dump depends on, beside its text.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReadOptions {
+    /// The current database until the file names one. Empty: there is none.
+    pub default_database: String,
+    /// The server has `lower_case_table_names`.
+    pub folds_names: bool,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
     /// As it is in the file, without its delimiter. Only the line ends of a CRLF file are LF.
@@ -40,9 +52,21 @@ pub struct Statement {
     /// The current database, by `USE` or by the header of a dump. Empty: the file has named none.
     pub database: Arc<str>,
     pub quoting: Quoting,
+    /// The names of databases and tables in `meaning` are in lower case.
+    folds_names: bool,
 }
 
 impl Statement {
+    /// The name of a database or a table as the server stores it.
+    #[must_use]
+    pub fn fold(&self, name: &str) -> String {
+        if self.folds_names {
+            name.to_lowercase()
+        } else {
+            name.to_owned()
+        }
+    }
+
     #[must_use]
     pub fn tokens(&self) -> Tokens<'_> {
         Tokens::new(&self.text, self.quoting)
@@ -67,6 +91,8 @@ pub struct DumpReader {
     /// Output of mariadb-dump has begun, and has not ended.
     awaits_end: bool,
     is_of_mariadb_dump: bool,
+    has_named_database: bool,
+    folds_names: bool,
 }
 
 impl DumpReader {
@@ -80,6 +106,8 @@ impl DumpReader {
             saved_quoting: BTreeMap::new(),
             awaits_end: false,
             is_of_mariadb_dump: false,
+            has_named_database: false,
+            folds_names: false,
         }
     }
 
@@ -102,6 +130,27 @@ impl DumpReader {
         self
     }
 
+    #[must_use]
+    pub fn with_options(mut self, options: &ReadOptions) -> Self {
+        self.database = options.default_database.as_str().into();
+        self.folds_names = options.folds_names;
+        self
+    }
+
+    /// Whether the file has chosen the current database.
+    pub(super) const fn has_named_database(&self) -> bool {
+        self.has_named_database
+    }
+
+    fn enter_database(&mut self, name: &str) {
+        self.has_named_database = true;
+        self.database = if self.folds_names {
+            name.to_lowercase().into()
+        } else {
+            name.into()
+        };
+    }
+
     #[cfg(test)]
     pub(super) fn with_max_statement(mut self, bytes: usize) -> Self {
         self.files[0].max_statement = bytes;
@@ -122,8 +171,13 @@ impl DumpReader {
                 Some((_, Entry::Comment(line))) => self.note_comment(&line)?,
                 Some((at, Entry::Source(name))) => self.follow_source(at, name)?,
                 Some((location, Entry::Statement(text))) => {
+                    let mut meaning = classify(&text, self.quoting);
+                    if self.folds_names {
+                        meaning.fold_names();
+                    }
                     let statement = Statement {
-                        meaning: classify(&text, self.quoting),
+                        meaning,
+                        folds_names: self.folds_names,
                         text,
                         location,
                         database: self.database.clone(),
@@ -158,14 +212,14 @@ impl DumpReader {
             && let Some((_, database)) = line.split_once("    Database: ")
         {
             // A dump of a single database names it only here.
-            self.database = database.into();
+            self.enter_database(database);
         }
         Ok(())
     }
 
     fn note_statement(&mut self, statement: &Statement) {
         match &statement.meaning {
-            Meaning::Use(database) => self.database = database.as_str().into(),
+            Meaning::Use(database) => self.enter_database(database),
             Meaning::Set(_) if statement.text == DUMP_PROLOGUE => {
                 self.awaits_end = true;
                 self.is_of_mariadb_dump = true;

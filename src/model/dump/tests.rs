@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
+use super::inventory::Inventory;
 use super::meaning::{Meaning, ObjectKind, RowChange, Variable};
 use super::values::InsertedRows;
 use super::{DumpError, DumpReader, Statement};
@@ -96,6 +97,21 @@ fn what_cannot_be_read_is_named_with_its_line() {
     assert!(error("\n\\! ls").starts_with("\\! in line 2 is a command"));
     assert!(error("DELIMITER\n").starts_with("DELIMITER in line 1"));
     assert!(error("\nDO 'more than twenty bytes';").contains("line 2 is larger than 1 GiB"));
+}
+
+#[test]
+fn a_missing_delimiter_does_not_hide_a_statement() {
+    let error = |file: &str| Inventory::scan(DumpReader::of_text(file)).err();
+
+    assert!(matches!(
+        error("DROP TABLE t\nCREATE TABLE t (a INT);"),
+        Some(DumpError::MissingDelimiter(_))
+    ));
+    assert!(error("LOCK TABLES t WRITE\nINSERT INTO t VALUES (1);").is_some());
+    assert_eq!(
+        error("DROP TABLE `create`; SHOW CREATE TABLE t; SELECT INSERT('a', 1, 1, 'b');"),
+        None
+    );
 }
 
 #[test]

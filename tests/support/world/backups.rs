@@ -6,6 +6,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::super::streams::Exec;
+use super::tables::{dump_of, inserted_text, next_statement};
 use super::{Shared, client, relay};
 
 /// The PVC `backups`, which exists in every namespace.
@@ -166,7 +167,7 @@ impl Shared {
                 Ok(String::new())
             }
             call if call.starts_with("dump ") => {
-                let text = self.peek().backups.drill.clone().expect("a temporary server");
+                let text = dump_of("shop", self.peek().backups.drill.as_ref().expect("a temporary server"));
                 exec.stdout(&text).await;
                 exec.stderr(format!("kubectl-mariadb: compression zstd\nkubectl-mariadb: sent {}\n", text.len())).await;
                 assert_eq!(exec.line().await.as_deref(), Some("received"), "the end could be lost");
@@ -225,19 +226,13 @@ impl Shared {
     }
 }
 
-/// The text of a dump among the statements that a client gets. No text of this world begins with a capital letter.
+/// The text that the statements of a dump insert.
 async fn read_dump(exec: &mut Exec) -> Option<String> {
-    let delimiter = exec.line().await?.strip_prefix("DELIMITER ")?.to_owned();
-    let mut dump = String::new();
-    loop {
-        let line = exec.line().await?;
-        if line.contains("kubectl-mariadb: done") {
-            return Some(dump);
-        }
-        if line.starts_with(char::is_lowercase) {
-            dump.push_str(line.trim_end_matches(&delimiter));
-        }
+    let mut text = None;
+    while let Some(statement) = next_statement(exec).await {
+        text = inserted_text(&statement).map(str::to_owned).or(text);
     }
+    text
 }
 
 /// The only PVC that belongs to no cluster.

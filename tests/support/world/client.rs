@@ -253,6 +253,33 @@ impl Session {
         {
             return true;
         }
+        if text == "SHOW MASTER STATUS"
+            && world.lock().cluster(cluster).databases.filters_binary_log
+        {
+            exec.stdout(xml(
+                &["Binlog_Ignore_DB"],
+                &[vec![Some("cache".to_owned())]],
+            ))
+            .await;
+            return true;
+        }
+        let is_scripted = world.peek().replies.keys().any(|(_, own)| own == text);
+        let rows = world
+            .lock()
+            .cluster(cluster)
+            .databases
+            .run(text, &self.database);
+        if let Some(rows) = rows.filter(|_| !is_scripted) {
+            let rows: Vec<Vec<_>> = rows
+                .into_iter()
+                .map(|row| row.into_iter().map(Some).collect())
+                .collect();
+            if let Some(first) = rows.first() {
+                exec.stdout(xml(&["a", "b", "c", "d"][..first.len()], &rows))
+                    .await;
+            }
+            return true;
+        }
         if let Some(id) = text.strip_prefix("KILL QUERY ") {
             world.lock().killed.insert(id.parse().unwrap());
             return true;

@@ -1,7 +1,8 @@
-//! Dumps of databases. A dump of this world is the text that its databases hold.
+//! Dumps of databases. A physical backup of this world is the text that its databases hold.
 
 use super::super::streams::Exec;
 use super::Shared;
+use super::tables::{Scratch, dump_of};
 
 /// What is in the databases of a cluster, and how dumps of them end.
 pub struct Databases {
@@ -10,6 +11,9 @@ pub struct Databases {
     pub fate: Fate,
     /// The next load stops halfway.
     pub is_full: bool,
+    /// The binary log leaves out a database, so that a restore cannot be staged.
+    pub filters_binary_log: bool,
+    pub scratch: Scratch,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,6 +32,8 @@ impl Default for Databases {
             hold: "all rows".to_owned(),
             fate: Fate::Whole,
             is_full: false,
+            filters_binary_log: false,
+            scratch: Scratch::default(),
         }
     }
 }
@@ -35,11 +41,17 @@ impl Default for Databases {
 impl Shared {
     pub(super) async fn dump(self, mut exec: Exec, cluster: String, script: Vec<String>) {
         let call = script.last().unwrap();
-        assert!(call == "dump 'shop'" || call == "copy", "{call}");
+        let database = call
+            .strip_prefix("dump ")
+            .map(|name| name.trim_matches('\''));
         let (hold, fate) = {
             let mut world = self.lock();
             let databases = &mut world.cluster(&cluster).databases;
-            (databases.hold.clone(), std::mem::take(&mut databases.fate))
+            let text = match database {
+                Some(name) => dump_of(name, databases.text_of(name)),
+                None => databases.hold.clone(),
+            };
+            (text, std::mem::take(&mut databases.fate))
         };
         if super::relay::is_relayed(&script) {
             let size = hold.len();
@@ -95,43 +107,6 @@ impl Shared {
         exec.stderr(format!("kubectl-mariadb: sent {}\n", text.len()))
             .await;
         exec.line().await;
-        exec.exit(0).await;
-    }
-
-    pub(super) async fn load(self, mut exec: Exec, cluster: String, script: Vec<String>) {
-        let size = script
-            .iter()
-            .find_map(|line| {
-                line.strip_prefix("size='")?
-                    .strip_suffix('\'')?
-                    .parse::<usize>()
-                    .ok()
-            })
-            .unwrap();
-        let mut text = Vec::new();
-        while text.len() < size {
-            text.extend(exec.rest().await.expect("the whole dump"));
-        }
-        let is_full = {
-            let mut world = self.lock();
-            let cluster = world.cluster(&cluster);
-            assert!(
-                cluster.as_replication().takes_no_writes(),
-                "clients could write"
-            );
-            let is_full = std::mem::take(&mut cluster.databases.is_full);
-            cluster.databases.hold = if is_full {
-                "a part".to_owned()
-            } else {
-                String::from_utf8(text).unwrap()
-            };
-            is_full
-        };
-        if is_full {
-            exec.stderr("ERROR 1114 (HY000) at line 9: The table 't' is full\nthe dump was loaded in part\n").await;
-            return exec.exit(1).await;
-        }
-        exec.stdout("kubectl-mariadb: done\n").await;
         exec.exit(0).await;
     }
 }

@@ -108,8 +108,8 @@ impl Shared {
         if let Some(since) = script.last().and_then(|line| line.strip_prefix("errant ")) {
             return self.errant(exec, &cluster, ordinal, since).await;
         }
-        if script.last().is_some_and(|line| line == "load") {
-            return self.load(exec, cluster, script).await;
+        if script.last().is_some_and(|line| line == "load_statements") {
+            return self.load(exec, cluster).await;
         }
         if script
             .last()

@@ -34,6 +34,7 @@ mod sample;
 pub mod scaling;
 mod schedules;
 pub mod seeding;
+pub mod tables;
 pub mod volumes;
 mod watches;
 

@@ -79,7 +79,7 @@ pub fn there_and_back(stage: &Stage) -> Result<()> {
         by_the_page(stage, &restore)?
     };
     let took = began.elapsed();
-    ensure!(says(&ended, "db has trial as of"), "{}", told(&ended));
+    ensure!(says(&ended, "Restored trial on db"), "{}", told(&ended));
     // The backup holds everything that was acknowledged before it began, and less than there is now.
     oracle::check(&stage.cluster, &first)?;
     ensure!(
@@ -544,12 +544,9 @@ pub fn killed(stage: &Stage) -> Result<()> {
     std::thread::sleep(Duration::from_secs(2));
     let written = writers.stop()?;
     let began = Instant::now();
-    let is_closed = |_: &serde_json::Value, _: &[String]| {
-        fs::exists(before).is_ok_and(|there| there)
-            && stage
-                .cluster
-                .sql(0, "SELECT @@read_only")
-                .is_ok_and(|value| value == "1")
+    let is_swapped = |_: &serde_json::Value, _: &[String]| {
+        let query = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME = 'swapped'";
+        stage.cluster.sql(0, query).is_ok_and(|count| count == "1")
     };
     kill_when(
         stage,
@@ -563,13 +560,13 @@ pub fn killed(stage: &Stage) -> Result<()> {
             "--yes",
             PATIENT,
         ],
-        is_closed,
+        is_swapped,
     )?;
     done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
     oracle::check(&stage.cluster, &written.acknowledged)?;
     stage.record(Record {
         fault: "the plugin is killed during a restore".to_owned(),
-        did: "`operation abort` loaded what had been saved, and let clients write again".to_owned(),
+        did: "`operation abort` swapped the former tables back".to_owned(),
         took: Some(began.elapsed()),
         acknowledged: Some(written.acknowledged.rows()),
     })

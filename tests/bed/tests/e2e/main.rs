@@ -14,6 +14,7 @@ mod contract;
 mod copies;
 mod disturbed;
 mod documents;
+mod dumps;
 mod exactness;
 mod failover;
 mod folders;

@@ -1,5 +1,6 @@
 //! All scenarios, in groups that share a cluster.
 
+mod restores;
 mod slow;
 mod smoke;
 

@@ -452,6 +452,7 @@ fn backups(version: Version) -> Vec<Group> {
         .into_iter()
         .chain([cut])
         .chain(scheduled)
+        .chain(super::restores::groups(version))
         .chain(odd.map(|shape| group(shape, &[("contents::unusual", KEEPS, contents::unusual)])))
         .chain(asked.map(|shape| {
             group(

@@ -1,0 +1,90 @@
+//! Creates the accounts of a dump that the cluster lacks. Existing accounts are never changed.
+
+use crate::model::dump::inventory::{AccountForm, Inventory};
+use crate::model::dump::meaning::{Account, Meaning};
+use crate::model::dump::tokens::decode;
+use crate::model::dump::{Statement, qualify, quote_name};
+use crate::model::sql::literal;
+
+use super::job::RestoreJob;
+use super::rewrite::Rewrite;
+
+/// The statements of the file that create the missing accounts and grant their privileges, each
+/// with the first account that it names.
+#[must_use]
+pub fn account_statements(job: &RestoreJob, inventory: &Inventory) -> Vec<(Account, String)> {
+    let statements = inventory.definitions.iter().filter_map(|(statement, _)| {
+        let Meaning::Accounts { subjects, .. } = &statement.meaning else {
+            return None;
+        };
+        let is_wanted = subjects
+            .iter()
+            .all(|subject| job.accounts.contains(subject))
+            && !statement.tokens().accept(&["DROP"]);
+        let subject = subjects.first().filter(|_| is_wanted)?;
+        Some((subject.clone(), with_target_database(statement, job)))
+    });
+    statements.collect()
+}
+
+/// Grants privileges on the new name of a database.
+fn with_target_database(statement: &Statement, job: &RestoreJob) -> String {
+    let mut tokens = statement.tokens();
+    tokens.skip_past(&["ON"]);
+    tokens.accept_any(&["TABLE", "PROCEDURE", "FUNCTION"]);
+
+    let mut rewrite = Rewrite::of(statement);
+    if let Some(name) = tokens.next()
+        && let Some(database) = job.scope.database(&name.unquoted().replace('\\', ""))
+        && database.source != database.target
+    {
+        rewrite = rewrite.replace(name.span(), quote_name(&database.target));
+    }
+    decode(&rewrite.finish().text)
+}
+
+/// Copies the missing rows of a table of the `mysql` database from the control database. `columns`: those
+/// that both versions of the table have. `None`: there is nothing to copy.
+#[must_use]
+pub fn copy_system_rows(
+    job: &RestoreJob,
+    inventory: &Inventory,
+    table: &str,
+    columns: &[String],
+) -> Option<String> {
+    let (key, values): (&str, Vec<String>) = if table == "proc" {
+        let databases = job.scope.databases.iter();
+        let whole = databases.filter(|it| it.tables.is_empty() && it.source == it.target);
+        ("db", whole.map(|it| literal(&it.target)).collect())
+    } else {
+        let rows = job
+            .accounts
+            .iter()
+            .filter(|it| inventory.accounts.get(it) == Some(&AccountForm::Row));
+        (
+            "(User, Host)",
+            rows.map(|it| format!("({}, {})", literal(&it.user), literal(&it.host)))
+                .collect(),
+        )
+    };
+    let columns: Vec<String> = columns.iter().map(|name| quote_name(name)).collect();
+
+    (!values.is_empty() && !columns.is_empty()).then(|| {
+        format!(
+            "INSERT IGNORE INTO mysql.{table} ({columns}) SELECT {columns} FROM {} WHERE {key} IN ({})",
+            qualify(&job.scope.control, table),
+            values.join(", "),
+            columns = columns.join(", "),
+        )
+    })
+}
+
+/// Drops an account that the restore has created.
+#[must_use]
+pub fn drop_account(account: &Account) -> String {
+    let user = quote_name(&account.user);
+    match account.host.as_str() {
+        "" => format!("DROP ROLE IF EXISTS {user}"),
+        host => format!("DROP USER IF EXISTS {user}@{}", quote_name(host)),
+    }
+}

@@ -1,0 +1,20 @@
+//! What a logical restore changes, and the statements that do it.
+//!
+//! The tables of a dump are loaded into staging databases on the cluster. One `RENAME TABLE` then
+//! exchanges them with those in use. Views, routines, triggers and events cannot be renamed to
+//! another database: they are tried in the staging databases, and created again after the swap.
+
+pub mod accounts;
+pub mod forecast;
+pub mod job;
+mod notes;
+pub mod programs;
+mod rewrite;
+pub mod saved;
+pub mod scope;
+pub mod script;
+pub mod survey;
+pub mod swap;
+
+#[cfg(test)]
+pub(crate) mod tests;

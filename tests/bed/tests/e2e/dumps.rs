@@ -1,0 +1,310 @@
+//! `restore` of dumps: the result is that of `mariadb < file`, and a failure changes nothing.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use bed::testing::oracle;
+use bed::testing::reliability::Record;
+use bed::testing::run::{Ended, wait_until};
+use bed::testing::shape::{DATABASE, Kind};
+
+use crate::backup::writing;
+use crate::operations::{done, says, told};
+use crate::restore::writable;
+use crate::stage::{SOON, Stage};
+use crate::upgrade::PATIENT;
+
+const CLIENT: &str = "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; mariadb -uroot --comments --default-character-set=utf8mb4";
+const DATABASES: &str = "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT LIKE '#%' \
+    AND SCHEMA_NAME NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys', 'test', 'trial') ORDER BY 1";
+
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../fixtures/dumps")
+        .join(name)
+}
+
+/// `mariadb shop < FILE`.
+fn load_by_hand(stage: &Stage, name: &str, database: &str) -> Result<()> {
+    let octal: String = fs::read(fixture(name))?
+        .iter()
+        .map(|byte| format!("\\{byte:03o}"))
+        .collect();
+    let script = format!("file=$(cat); printf \"$file\" | {{ {CLIENT} {database}; }}");
+    let ended = stage.cluster.exec(writable(stage)?, &script, &octal)?;
+    ensure!(ended.is_success(), "{name}: {}", told(&ended));
+    Ok(())
+}
+
+/// Creates the shop anew.
+fn reset(stage: &Stage) -> Result<()> {
+    drop_databases(stage)?;
+    load_by_hand(stage, "shop-setup.sql", "")?;
+    load_by_hand(stage, "related-setup.sql", "")
+}
+
+/// Leaves the cluster as other trials expect it.
+fn drop_databases(stage: &Stage) -> Result<()> {
+    let drop_all = format!(
+        "{CLIENT} -N -e \"{DATABASES}\" | sed 's/.*/SET foreign_key_checks = 0; DROP DATABASE `&`;/' | {{ {CLIENT}; }}"
+    );
+    let ended = stage.cluster.exec(writable(stage)?, &drop_all, "")?;
+    ensure!(ended.is_success(), "{}", told(&ended));
+    Ok(())
+}
+
+/// Every definition and row of a server, without what differs between servers and between loads.
+fn contents(stage: &Stage, ordinal: u32) -> Result<String> {
+    let script = format!(
+        "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; {CLIENT} -N -e \"{DATABASES}\" | while read -r name; do \
+         mariadb-dump -uroot --default-character-set=utf8mb4 --routines --events --hex-blob --skip-comments --skip-lock-tables -B \"$name\"; \
+         done | sed -E 's/ AUTO_INCREMENT=[0-9]+//; s/DISABLE ON SLAVE/ENABLE/' | cut -c 1-2000; \
+         {CLIENT} -e 'SELECT User, Db, Routine_name FROM mysql.procs_priv; SELECT @@log_bin_trust_function_creators'"
+    );
+    let ended = stage.cluster.exec(ordinal, &script, "")?;
+    ensure!(
+        ended.is_success() && ended.stderr.is_empty(),
+        "{}",
+        told(&ended)
+    );
+    Ok(ended.stdout)
+}
+
+fn ensure_every_server_has(stage: &Stage, expected: &str, after: &str) -> Result<()> {
+    for ordinal in stage.cluster.shape.ordinals() {
+        wait_until("every server has the same", SOON, || {
+            let found = contents(stage, ordinal)?;
+            let difference = found
+                .lines()
+                .zip(expected.lines())
+                .find(|(found, expected)| found != expected);
+            ensure!(
+                found == expected,
+                "db-{ordinal} after {after}: {difference:?}"
+            );
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+fn restore(stage: &Stage, file: &Path, flags: &[&str], exit: i32) -> Result<Ended> {
+    for name in ["saved", "saved.json", "saved.2", "saved.2.json"] {
+        let _ = fs::remove_file(stage.folder.join(name));
+    }
+    let file = file.to_str().context("a path")?;
+    let args = [
+        "restore",
+        "db",
+        "--from",
+        file,
+        "--save-to",
+        "saved",
+        "--yes",
+        PATIENT,
+    ];
+    done(stage, &[&args, flags].concat(), exit)
+}
+
+/// Files in the layouts of other programs.
+pub fn as_the_client_loads_them(stage: &Stage) -> Result<()> {
+    let into_shop = ["--into", "shop"];
+    for (file, plain, flags) in [
+        ("crlf.sql", "one-table.sql", &[][..]),
+        ("bom.sql", "one-table.sql", &[]),
+        ("utf16.sql", "one-table.sql", &[]),
+        ("sandbox-line.sql", "one-table.sql", &[]),
+        ("raw-blob.sql", "raw-blob.sql", &into_shop),
+        (
+            "gui-export-no-database.sql",
+            "gui-export-no-database.sql",
+            &into_shop,
+        ),
+        ("gui-export-with-use.sql", "gui-export-with-use.sql", &[]),
+        (
+            "view-on-other-database.sql",
+            "view-on-other-database.sql",
+            &[],
+        ),
+    ] {
+        reset(stage)?;
+        // The client cannot drop a table to which another one refers.
+        stage
+            .cluster
+            .sql(writable(stage)?, "DROP TABLE shop.items")?;
+        load_by_hand(stage, plain, "shop")?;
+        let expected = contents(stage, writable(stage)?)?;
+
+        reset(stage)?;
+        stage
+            .cluster
+            .sql(writable(stage)?, "DROP TABLE shop.items")?;
+        restore(stage, &fixture(file), flags, 0)?;
+        ensure_every_server_has(stage, &expected, file)?;
+    }
+    drop_databases(stage)?;
+    stage.said(
+        "dumps of other programs are restored",
+        "the result was that of the mariadb client",
+    )
+}
+
+/// One table, one database and a copy are restored from a backup, while clients write elsewhere.
+pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let primary = writable(stage)?;
+    reset(stage)?;
+    let expected = contents(stage, primary)?;
+    done(
+        stage,
+        &["backup", "create", "db", "--to", "whole", PATIENT],
+        0,
+    )?;
+    let backup = stage.folder.join("whole");
+    let (writers, _) = writing(stage)?;
+
+    cluster.sql(
+        primary,
+        "UPDATE shop.orders SET total = 0; DROP TRIGGER shop.round_total",
+    )?;
+    restore(stage, &backup, &["--table", "shop.orders"], 0)?;
+    ensure_every_server_has(stage, &expected, "--table")?;
+
+    cluster.sql(primary, "UPDATE shop.customers SET name = 'later'; CREATE TABLE shop.later (id INT PRIMARY KEY); DROP VIEW shop.big_orders")?;
+    let changed = contents(stage, primary)?;
+    restore(stage, &backup, &["-D", "shop"], 0)?;
+    ensure_every_server_has(stage, &expected, "-D")?;
+    fs::rename(stage.folder.join("saved"), stage.folder.join("replaced"))?;
+    restore(stage, &stage.folder.join("replaced"), &[], 0)?;
+    ensure_every_server_has(stage, &changed, "the restore of what was replaced")?;
+
+    restore(stage, &backup, &["-D", "shop", "--into", "copy"], 0)?;
+    let copied = cluster.sql(
+        primary,
+        "INSERT INTO copy.queue (note) VALUES ('x'); SELECT COUNT(*) FROM copy.big_orders; DROP DATABASE copy",
+    )?;
+    ensure!(copied == "2", "{copied}");
+    ensure_every_server_has(stage, &changed, "--into")?;
+
+    let written = writers.stop()?;
+    drop_databases(stage)?;
+    oracle::check(cluster, &written.acknowledged)?;
+    ensure!(
+        written.errors == 0,
+        "writers of {DATABASE} had errors: {:?}",
+        written.error_codes
+    );
+    stage.record(Record {
+        fault: "a table, a database and a copy are restored while clients write to another database".to_owned(),
+        did: "foreign keys, sequences, triggers and grants were as before on every server; no write failed".to_owned(),
+        took: None,
+        acknowledged: Some(written.acknowledged.rows()),
+    })
+}
+
+/// What the cluster rejects, before and after the swap, and what it accepts only with a setting.
+pub fn rejected(stage: &Stage) -> Result<()> {
+    let primary = writable(stage)?;
+    reset(stage)?;
+    let before = contents(stage, primary)?;
+    let table = "USE shop;\nDROP TABLE orders;\nCREATE TABLE orders (id INT PRIMARY KEY);\n";
+
+    let file = stage.folder.join("rejected.sql");
+    for (statement, error) in [
+        (
+            "INSERT INTO orders VALUES (1), (1);",
+            "error 1062 in line 4",
+        ),
+        // It reads a table that stays, so it cannot be tried before the swap.
+        (
+            "CREATE VIEW v AS SELECT nothing FROM customers;",
+            "the swap was reverted",
+        ),
+        (
+            "INSERT INTO customers VALUES (3, 'new'), (1, 'twice');",
+            "error 1062 in line 4",
+        ),
+    ] {
+        fs::write(&file, format!("{table}{statement}\n"))?;
+        let ended = restore(stage, &file, &[], 1)?;
+        let message = ended
+            .stderr
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
+        ensure!(message.contains(error), "{}", told(&ended));
+        ensure_every_server_has(stage, &before, statement)?;
+    }
+    if stage.cluster.shape.kind == Kind::Galera {
+        restore(stage, &fixture("galera-sequence.sql"), &[], 1)?;
+        ensure_every_server_has(stage, &before, "a sequence with a cache")?;
+    }
+
+    restore(stage, &fixture("function-not-deterministic.sql"), &[], 0)?;
+    let after = contents(stage, primary)?;
+    ensure!(
+        after.contains("with_tax") && after.lines().last() == before.lines().last(),
+        "{after}"
+    );
+    ensure_every_server_has(stage, &after, "a function that is not deterministic")?;
+    drop_databases(stage)?;
+    stage.cluster.wait_healthy(SOON)?;
+    stage.said(
+        "the cluster rejects a statement of a dump",
+        "it named the line, and every server was as before",
+    )
+}
+
+/// Clients write to the tables that are replaced, and one holds a transaction open.
+pub fn under_writers(stage: &Stage) -> Result<()> {
+    use mysql::prelude::Queryable as _;
+
+    let cluster = &stage.cluster;
+    let (writers, first) = writing(stage)?;
+    done(
+        stage,
+        &[
+            "backup", "create", "db", "-D", DATABASE, "--to", "older", PATIENT,
+        ],
+        0,
+    )?;
+    let mut blocker = cluster.connect(&cluster.pod(writable(stage)?)?)?;
+    blocker.query_drop(format!("USE {DATABASE}; BEGIN; SELECT COUNT(*) FROM w0"))?;
+
+    let ended = restore(stage, &stage.folder.join("older"), &[], 0)?;
+    ensure!(says(&ended, "What was replaced is in"), "{}", told(&ended));
+    let mut written = writers.stop()?;
+    oracle::check(cluster, &first)?;
+    let longest_gap = written.longest_gap;
+    ensure!(
+        longest_gap < Duration::from_secs(10),
+        "no write for {longest_gap:?}"
+    );
+
+    // Each acknowledged row is in use, or in the saved file.
+    fs::rename(stage.folder.join("saved"), stage.folder.join("replaced"))?;
+    restore(
+        stage,
+        &stage.folder.join("replaced"),
+        &["--into", "replaced"],
+        0,
+    )?;
+    let rows = written.acknowledged.rows();
+    for (writer, ids) in written.acknowledged.0.iter_mut().enumerate() {
+        let query =
+            format!("SELECT id FROM {DATABASE}.w{writer} UNION SELECT id FROM replaced.w{writer}");
+        for id in cluster.sql(writable(stage)?, &query)?.lines() {
+            ids.remove(&id.parse()?);
+        }
+        ensure!(ids.is_empty(), "rows of writer {writer} are lost: {ids:?}");
+    }
+    cluster.sql(writable(stage)?, "DROP DATABASE replaced")?;
+    stage.record(Record {
+        fault: "a database is restored while clients write to it, and a transaction is open".to_owned(),
+        did: format!("every acknowledged row was in use or in the saved file; the longest wait was {longest_gap:.1?}"),
+        took: None,
+        acknowledged: Some(rows),
+    })
+}

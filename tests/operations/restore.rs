@@ -1,0 +1,190 @@
+//! `restore` of a dump.
+
+use std::fs;
+
+use futures::stream::{self, StreamExt as _};
+use tempfile::TempDir;
+
+use super::*;
+use crate::support::cuts::{AT_ONCE, points};
+use crate::support::program::{Run, run_with};
+use crate::support::world::tables::dump_of;
+
+/// A cluster with "newer rows", and the file `dump` with "older rows".
+struct Scene {
+    world: Shared,
+    folder: TempDir,
+}
+
+impl Scene {
+    fn new() -> Self {
+        let mut cluster = Cluster::replication("shop", "db", 3).controlled(false);
+        "newer rows".clone_into(&mut cluster.databases.hold);
+        let scene = Self {
+            world: World::with([cluster]),
+            folder: tempfile::tempdir().unwrap(),
+        };
+        fs::write(scene.path("dump"), dump_of("shop", "older rows")).unwrap();
+        scene
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.folder.path().join(name).to_str().unwrap().to_owned()
+    }
+
+    async fn restore(&self, server: &Server, from: &str, save_to: &str) -> Run {
+        let (from, save_to) = (self.path(from), self.path(save_to));
+        run_quickly(
+            server,
+            &[
+                "restore",
+                "db",
+                "-y",
+                "--from",
+                &from,
+                "--save-to",
+                &save_to,
+            ],
+        )
+        .await
+    }
+
+    /// The rows of a cluster that accepts writes, and on which nothing of a restore is left.
+    fn rows(&self) -> String {
+        assert!(!unfinished(&self.world));
+        let mut world = self.world.lock();
+        let cluster = world.cluster("db");
+        assert!(!cluster.as_replication().takes_no_writes());
+        assert!(cluster.databases.scratch.databases.is_empty());
+        cluster.databases.hold.clone()
+    }
+}
+
+#[tokio::test]
+async fn what_was_replaced_can_be_restored_as_well() {
+    let scene = Scene::new();
+    let server = scene.world.serve().await;
+
+    let run = scene.restore(&server, "dump", "before").await;
+    let folder = scene.folder.path().to_str().unwrap();
+    let words: Vec<_> = run.stdout.split_whitespace().collect();
+    assert_eq!(
+        words.join(" ").replace(folder, ""),
+        "Restored shop on db from /dump. What was replaced is in /before, which `restore` accepts as well."
+    );
+    assert_eq!(scene.rows(), "older rows");
+
+    assert_eq!(scene.restore(&server, "before", "again").await.exit, 0);
+    assert_eq!(scene.rows(), "newer rows");
+}
+
+#[tokio::test]
+async fn a_dump_that_the_server_rejects_changes_nothing() {
+    let scene = Scene::new();
+    scene.world.lock().cluster("db").databases.is_full = true;
+
+    let run = scene
+        .restore(&scene.world.serve().await, "dump", "before")
+        .await;
+
+    let words = run.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(run.exit, 1);
+    assert!(words.contains("is full; nothing was changed"), "{words}");
+    assert_eq!(scene.rows(), "newer rows");
+}
+
+#[tokio::test]
+async fn a_load_in_place_that_stops_halfway_is_aborted_or_resumed() {
+    for (command, rows) in [(ABORT, "newer rows"), (RESUME, "older rows")] {
+        let scene = Scene::new();
+        scene.world.lock().cluster("db").databases.is_full = true;
+        scene
+            .world
+            .lock()
+            .cluster("db")
+            .databases
+            .filters_binary_log = true;
+        let server = scene.world.serve().await;
+
+        let run = scene.restore(&server, "dump", "before").await;
+        let words = run.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(run.exit, 1);
+        for part in [
+            "in place, because replication filters",
+            "is full",
+            "clients cannot write",
+            "operation abort",
+        ] {
+            assert!(words.contains(part), "{part}: {words}");
+        }
+
+        played(&server, command, 0).await;
+        assert_eq!(scene.rows(), rows);
+    }
+}
+
+#[tokio::test]
+async fn a_restore_that_dies_after_any_change_is_resumed_or_aborted() {
+    let fates = Fates::new(Of::Changes, None);
+    let scene = Scene::new();
+    scene
+        .restore(&serve(&scene.world, &fates).await, "dump", "before")
+        .await;
+
+    let cut = async |(number, command): (usize, &'static [&'static str])| {
+        let scene = Scene::new();
+        let dying = serve(
+            &scene.world,
+            &Fates::new(Of::Changes, Some((number, Fate::Dies))),
+        )
+        .await;
+        scene.restore(&dying, "dump", "before").await;
+        if !unfinished(&scene.world) {
+            return;
+        }
+
+        let server = serve(&scene.world, &Fates::default()).await;
+        let is_too_late = run_quickly(&server, command)
+            .await
+            .stdout
+            .contains("MDB718");
+        if is_too_late {
+            played(&server, RESUME, 0).await;
+        }
+        let is_restored = command == RESUME || is_too_late;
+        assert_eq!(
+            scene.rows(),
+            if is_restored {
+                "older rows"
+            } else {
+                "newer rows"
+            },
+            "{number}"
+        );
+    };
+    let cuts = points(fates.count())
+        .into_iter()
+        .flat_map(|number| [(number, RESUME), (number, ABORT)]);
+    stream::iter(cuts).for_each_concurrent(AT_ONCE, cut).await;
+}
+
+#[tokio::test]
+async fn a_dry_run_of_stdin_shows_the_plan_and_leaves_no_file() {
+    let scene = Scene::new();
+    let server = scene.world.serve().await;
+    let save_to = scene.path("before");
+    let args = ["restore", "db", "--from", "-", "--save-to", &save_to];
+    let dump = dump_of("shop", "older rows");
+
+    let unconfirmed = run_with(&server, &args, &dump).await;
+    assert_eq!(unconfirmed.exit, 2, "{}", unconfirmed.stderr);
+    let planned = run_with(&server, &[&args[..], &["--dry-run=client"]].concat(), &dump).await;
+
+    assert!(
+        planned.stdout.contains("In shop, the restore replaces t."),
+        "{}",
+        planned.text(&server)
+    );
+    assert_eq!(fs::read_dir(scene.folder.path()).unwrap().count(), 1);
+    assert_eq!(scene.rows(), "newer rows");
+}
