@@ -174,6 +174,43 @@ async fn statements_come_from_stdin_too() {
     insta::assert_snapshot!("no_file", missing.text(&server));
 }
 
+#[tokio::test]
+async fn a_file_may_be_compressed_and_begin_like_a_dump() {
+    let (world, folder) = (replication(), tempfile::tempdir().unwrap());
+    let (server, file) = (world.serve().await, folder.path().join("dump"));
+    let run_file = async |text: &str| {
+        std::fs::write(&file, zstd::encode_all(text.as_bytes(), 1).unwrap()).unwrap();
+        run(
+            &server,
+            &["sql", "db", "-n", "shop", "-f", file.to_str().unwrap()],
+        )
+        .await
+    };
+
+    let ran =
+        run_file("\u{feff}/*M!999999\\- enable the sandbox mode */\r\nSELECT 1\\G\r\nSELECT oops")
+            .await;
+    assert!(ran.stdout.contains("1: 1"), "{}", ran.stdout);
+    assert!(
+        ran.stderr.contains("(statement in line 3)"),
+        "{}",
+        ran.stderr
+    );
+
+    for (text, exit) in [
+        ("SELECT 1;\nDROP TABLE users;", 5),
+        ("SELECT 1 \\C gbk", 2),
+        ("SELECT 1; SELECT '", 2),
+    ] {
+        let refused = run_file(text).await;
+        assert_eq!(
+            (refused.exit, refused.stdout.as_str()),
+            (exit, ""),
+            "{text}"
+        );
+    }
+}
+
 /// Safety G4: all of them end with exit code 5 before any server is queried.
 #[tokio::test]
 async fn slips_are_refused_before_any_server_is_queried() {

@@ -25,7 +25,7 @@ pub struct Sql {
     /// Statements to run; may be repeated
     #[arg(short = 'e', long, value_name = "STATEMENTS", conflicts_with = "file")]
     pub execute: Vec<String>,
-    /// File with statements; - reads stdin
+    /// File with statements, or a dump; it may be compressed. - reads stdin
     #[arg(short = 'f', long, value_name = "FILE")]
     pub file: Option<PathBuf>,
     /// Server: primary (Galera: a Synced member), replica, all (results side by side), or a pod

@@ -134,8 +134,7 @@ pub fn guarded(texts: &[String], quoting: Quoting, write: bool) -> Result<Vec<St
         }
     }
     if statements.is_empty() {
-        return Err(Failure::new(Kind::Usage, "there is no statement to run")
-            .hint("give one with -e, a file with -f, or stdin"));
+        return Err(no_statement());
     }
     if !write {
         statements
@@ -143,6 +142,12 @@ pub fn guarded(texts: &[String], quoting: Quoting, write: bool) -> Result<Vec<St
             .try_for_each(|statement| refuse_writing(statement, quoting))?;
     }
     Ok(statements)
+}
+
+#[must_use]
+pub fn no_statement() -> Failure {
+    Failure::new(Kind::Usage, "there is no statement to run")
+        .hint("give one with -e, a file with -f, or stdin")
 }
 
 /// Whether a statement may run without `--write` (safety G4).

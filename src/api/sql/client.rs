@@ -3,6 +3,8 @@
 //! Statements go to stdin, never to argv (safety G5). After each one, the program sends a query of its own: its result marks the end of
 //! the statement's results, and contains its status.
 
+mod pipeline;
+
 use std::fmt;
 use std::time::{Duration, Instant};
 
@@ -13,8 +15,9 @@ use crate::api::channel::{Arrival, ChannelEnd, ExecChannel, why_from_words};
 use crate::api::{Api, PodRef, script};
 use crate::model::fact::{Obstacle, Why};
 use crate::model::sql::Quoting;
-use crate::model::sql::split::{CLIENT_DELIMITER, for_client};
+use crate::model::sql::split::{CLIENT_DELIMITER, for_client_bytes};
 
+use self::pipeline::Pipeline;
 use super::obstacle;
 use super::xml::{Value, XmlItem, XmlReader};
 
@@ -101,6 +104,17 @@ pub struct Session {
     /// The status from the program's own query, once it is read.
     done: Option<Done>,
     login: Login,
+    /// The number of lines that the client has been sent.
+    lines: u64,
+    /// `Some`: statements are sent before earlier ones have ended.
+    pipeline: Option<Pipeline>,
+}
+
+/// What the client does after a statement has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OnError {
+    Continue,
+    Exit,
 }
 
 /// Which statement the current result set belongs to.
@@ -123,6 +137,17 @@ impl Session {
         read_only: bool,
         limit: Duration,
     ) -> Result<(Self, SessionStatus), Why> {
+        Self::start(api, pod, login, read_only, OnError::Continue, limit).await
+    }
+
+    async fn start(
+        api: &Api,
+        pod: &PodRef,
+        login: &Login,
+        read_only: bool,
+        on_error: OnError,
+        limit: Duration,
+    ) -> Result<(Self, SessionStatus), Why> {
         api.fresh_credential().await;
         let opening = async {
             let channel = ExecChannel::open(api, pod, &script::LOADER)
@@ -137,8 +162,10 @@ impl Session {
                 running: false,
                 done: None,
                 login: login.clone(),
+                lines: 0,
+                pipeline: None,
             };
-            session.duplex.send(text(login).as_bytes());
+            session.duplex.send(text(login, on_error).as_bytes());
             if read_only {
                 session.send("SET SESSION autocommit = 1");
                 session.send("SET SESSION TRANSACTION READ ONLY");
@@ -162,12 +189,12 @@ impl Session {
     }
 
     /// Sends a statement. [`Self::next`] returns its results up to [`StatementOutput::Done`]; then the next one may be sent.
-    pub fn run(&mut self, statement: &str, quoting: Quoting) {
+    pub fn run(&mut self, statement: impl AsRef<[u8]>, quoting: Quoting) {
         if std::mem::take(&mut self.warned) {
             self.send(CLEAR);
         }
         self.running = true;
-        self.send(&for_client(statement, quoting));
+        self.send(for_client_bytes(statement.as_ref(), quoting));
         self.send(QUESTION);
     }
 
@@ -177,8 +204,12 @@ impl Session {
     /// Why the session has ended. It is unknown whether the statement was completed.
     pub async fn next(&mut self) -> Result<StatementOutput, Why> {
         loop {
-            if let Some(told) = self.read()? {
-                return Ok(told);
+            let output = match &mut self.pipeline {
+                Some(pipeline) => pipeline.read(&mut self.reader, &self.stderr),
+                None => self.read()?,
+            };
+            if let Some(output) = output {
+                return Ok(output);
             }
             match self.duplex.next().await {
                 Ok(Arrival::Stdout(bytes)) => self.reader.push(&bytes),
@@ -203,9 +234,16 @@ impl Session {
         self.duplex.end_stdin();
     }
 
-    fn send(&mut self, statement: &str) {
-        self.duplex
-            .send(format!("{statement}\n{CLIENT_DELIMITER}\n").as_bytes());
+    fn send(&mut self, statement: impl AsRef<[u8]>) {
+        let input = [
+            statement.as_ref(),
+            b"\n",
+            CLIENT_DELIMITER.as_bytes(),
+            b"\n",
+        ]
+        .concat();
+        self.lines += memchr::memchr_iter(b'\n', &input).count() as u64;
+        self.duplex.send(&input);
     }
 
     fn read(&mut self) -> Result<Option<StatementOutput>, Why> {
@@ -321,13 +359,38 @@ pub async fn kill_query(
     id: u64,
     limit: Duration,
 ) -> Result<(), Why> {
+    kill(api, pod, login, "QUERY", id, limit).await
+}
+
+/// The same, and ends the connection, so that no statement that is on its way runs any more.
+///
+/// # Errors
+/// As [`kill_query`].
+pub async fn kill_connection(
+    api: &Api,
+    pod: &PodRef,
+    login: &Login,
+    id: u64,
+    limit: Duration,
+) -> Result<(), Why> {
+    kill(api, pod, login, "CONNECTION", id, limit).await
+}
+
+async fn kill(
+    api: &Api,
+    pod: &PodRef,
+    login: &Login,
+    what: &str,
+    id: u64,
+    limit: Duration,
+) -> Result<(), Why> {
     let until = Instant::now() + limit;
     let login = Login {
         database: None,
         ..login.clone()
     };
     let (mut session, standing) = Session::open(api, pod, &login, true, limit).await?;
-    let kill = format!("KILL QUERY {id}");
+    let kill = format!("KILL {what} {id}");
     let running = format!(
         "SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {id} AND COMMAND <> 'Sleep'"
     );
@@ -361,12 +424,17 @@ pub async fn kill_query(
 }
 
 /// The text for the stdin of the loader, up to the first statement.
-fn text(login: &Login) -> String {
+fn text(login: &Login, on_error: OnError) -> String {
+    let on_error = match on_error {
+        OnError::Continue => "--force",
+        OnError::Exit => "--skip-force --loose-skip-print-query-on-error",
+    };
     let settings = [
         ("given_user", login.user.as_deref().unwrap_or_default()),
         ("given", login.password.as_deref().unwrap_or_default()),
         ("database", login.database.as_deref().unwrap_or_default()),
         ("delimiter", CLIENT_DELIMITER),
+        ("on_error", on_error),
     ];
     let mut text = script::assignments(&settings);
     script::append(&mut text, script::CLIENT);
@@ -465,7 +533,7 @@ mod tests {
             database: Some("a b".into()),
         };
         assert!(!format!("{login:?}").contains("hush"));
-        let text = text(&login);
+        let text = text(&login, OnError::Continue);
         assert!(
             text.starts_with("given_user='eve'\ngiven='hush'\\''\n'\ndatabase='a b'\n"),
             "{text}"

@@ -1,5 +1,5 @@
 # A client of the container's server that reads statements from stdin. POSIX sh, run after client.sh.
-# Set by the caller: database, delimiter.
+# Set by the caller: database, delimiter, on_error (options).
 
 find_server
 if ! find_client; then
@@ -11,4 +11,4 @@ log_in
 set -- --user="$user" ${socket:+--socket="$socket"} $tcp $tls --connect-timeout=5 --default-character-set=utf8mb4 --no-auto-rehash
 # Binary mode: stdin contains no commands of the client. With --force it continues after an error, which the caller handles.
 exec $as "$client" $plain "$@" ${database:+--database="$database"} --xml --quick --unbuffered --binary-mode --loose-binary-as-hex \
-  --skip-reconnect --local-infile=0 --force --delimiter="$delimiter"
+  --skip-reconnect --local-infile=0 --max-allowed-packet=1G $on_error --delimiter="$delimiter"

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 
-use super::input::Input;
+use super::input::CheckedInput;
 use super::place::{SqlContext, SqlServer};
 use super::run::{Out, Running, find, unasked};
 use crate::cli::{self, Request};
@@ -18,7 +18,7 @@ use crate::process::{Interrupts, Process, run_async};
 pub fn statements(
     request: &Request,
     args: &cli::Sql,
-    input: &Input,
+    input: &CheckedInput,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
@@ -43,7 +43,9 @@ pub fn statements(
         Ok(join_all(ask).await)
     };
     // Split as most servers would: a server that reads quotes in another way shows a difference.
-    let asked: Result<Vec<Statement>, Failure> = input.statements(Quoting::default(), args.write);
+    let asked: Result<Vec<Statement>, Failure> = input
+        .statements(Quoting::default())
+        .and_then(|statements| statements.map(|next| Ok(next?.shown)).collect());
     match (run_async(false, work), asked) {
         (Ok(answered), Ok(asked)) => printer.show(&SqlComparison::new(&asked, answered)),
         (Err(failure), _) | (_, Err(failure)) => printer.fail(&failure),
@@ -54,7 +56,7 @@ pub fn statements(
 async fn one(
     request: &Request,
     args: &cli::Sql,
-    input: &Input,
+    input: &CheckedInput,
     place: &SqlContext,
     pod: String,
     mut interrupts: Interrupts,
@@ -67,8 +69,8 @@ async fn one(
     };
     let asking = async {
         let mut running = Running::open(place, server, args, request.pod_timeout).await?;
-        let statements = input.statements(running.standing.quoting, args.write)?;
-        running.all(&statements, &mut interrupts, &mut out).await
+        let statements = input.statements(running.standing.quoting)?;
+        running.all(statements, &mut interrupts, &mut out).await
     };
     let failure = asking.await.err();
     let answers = if let Writer::Held(held) = out.writer {

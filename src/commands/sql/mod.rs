@@ -1,6 +1,7 @@
 //! `sql`.
 
 mod all;
+mod file;
 mod input;
 mod place;
 mod run;
@@ -36,7 +37,7 @@ pub fn run(
     let input = checked
         .and_then(|()| Input::take(args, process))
         .and_then(|input| match input {
-            Some(input) => input.check(args.write).map(|()| Some(input)),
+            Some(input) => input.check(args.write).map(Some),
             None => shell::may_open(request, args).map(|()| None),
         });
     match input {

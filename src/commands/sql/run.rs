@@ -1,11 +1,14 @@
 //! Statements one after the other, on one server.
 
+use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-use super::input::Input;
+use super::input::{CheckedInput, InputStatement, Statements};
 use super::place::{SqlContext, SqlServer};
-use crate::api::sql::client::{Done, Session, SessionStatus, StatementOutput, kill_query};
+use crate::api::sql::client::{
+    Done, Session, SessionStatus, StatementOutput, kill_connection, kill_query,
+};
 use crate::cli::{self, Request};
 use crate::decide::sql::{ChosenRole, On, SqlEffect};
 use crate::failure::{Exit, Failure, Kind};
@@ -23,12 +26,15 @@ const PAUSE: Duration = Duration::from_millis(100);
 const PIECE: usize = 32 << 10;
 /// A statement that is killed is gone in milliseconds, unless the server hangs.
 const KILL: Duration = Duration::from_secs(10);
+/// So much of a large input is sent ahead of the statement that runs.
+const AHEAD_BYTES: usize = 8 << 20;
+const AHEAD_STATEMENTS: usize = 4096;
 
 /// Runs all statements of the input; stops at the first that fails.
 pub fn statements(
     request: &Request,
     args: &cli::Sql,
-    input: &Input,
+    input: &CheckedInput,
     process: &Process,
     printer: &mut Printer,
 ) -> Exit {
@@ -36,12 +42,16 @@ pub fn statements(
     let work = async {
         let mut interrupts = Interrupts::new(process.signals);
         let place = find(request, args, process, &mut interrupts).await?;
-        let server = place.server(args, input.effect(args.write))?;
+        let server = place.server(args, input.effect())?;
         note(&server, printing);
-        let mut running = Running::open(&place, server, args, request.pod_timeout).await?;
-        let statements = input.statements(running.standing.quoting, args.write)?;
+        if input.is_cut() {
+            printing.remark("the dump is incomplete: mariadb-dump ends with `-- Dump completed`, and this file does not");
+        }
+        let mut running =
+            Running::connect(&place, server, args, input.is_large(), request.pod_timeout).await?;
+        let statements = input.statements(running.standing.quoting)?;
         let mut out = Out::to(printing, &running.server.pod.name);
-        let ended = running.all(&statements, &mut interrupts, &mut out).await;
+        let ended = running.all(statements, &mut interrupts, &mut out).await;
         let failure = ended.as_ref().err();
         out.writer.finish(failure, &mut out.page);
         let written = out.put();
@@ -94,6 +104,8 @@ pub struct Running<'a> {
     pub server: SqlServer,
     session: Session,
     pub standing: SessionStatus,
+    /// How many statements that were sent ahead have ended before a kill took effect.
+    ended_before_kill: usize,
 }
 
 /// Where the results go.
@@ -170,7 +182,23 @@ impl<'a> Running<'a> {
         args: &cli::Sql,
         limit: Duration,
     ) -> Result<Self, Failure> {
-        let opened = Session::open(&place.api, &server.pod, &place.login, !args.write, limit).await;
+        Self::connect(place, server, args, false, limit).await
+    }
+
+    /// `is_pipelined`: statements are sent before earlier ones have ended.
+    async fn connect(
+        place: &'a SqlContext,
+        server: SqlServer,
+        args: &cli::Sql,
+        is_pipelined: bool,
+        limit: Duration,
+    ) -> Result<Self, Failure> {
+        let (api, login) = (&place.api, &place.login);
+        let opened = if is_pipelined {
+            Session::open_pipelined(api, &server.pod, login, !args.write, limit).await
+        } else {
+            Session::open(api, &server.pod, login, !args.write, limit).await
+        };
         let (session, standing) =
             opened.map_err(|why| unasked(&server.pod.name, &why, &args.on))?;
         if server.effect == SqlEffect::Data && standing.read_only {
@@ -184,6 +212,7 @@ impl<'a> Running<'a> {
             server,
             session,
             standing,
+            ended_before_kill: 0,
         })
     }
 
@@ -193,18 +222,23 @@ impl<'a> Running<'a> {
     /// Why it ended before the last one.
     pub async fn all(
         &mut self,
-        statements: &[Statement],
+        mut statements: Statements,
         interrupts: &mut Interrupts,
         out: &mut Out<'_>,
     ) -> Result<bool, Failure> {
-        for statement in statements {
-            match self.one(statement, interrupts, out).await? {
+        let mut sent = VecDeque::new();
+        loop {
+            self.send_ahead(&mut statements, &mut sent)?;
+            let Some(statement) = sent.pop_front() else {
+                break;
+            };
+            match self.await_end(&statement.shown, interrupts, out).await? {
                 StatementEnd::Done(Done { error: None, .. }) => {}
                 StatementEnd::Done(Done {
                     error: Some(error), ..
                 }) => {
-                    let place = if statements.len() > 1 {
-                        format!(" (statement in line {})", statement.line)
+                    let place = if statements.has_several {
+                        format!(" (statement in {})", statement.location())
                     } else {
                         String::new()
                     };
@@ -220,6 +254,37 @@ impl<'a> Running<'a> {
         Ok(true)
     }
 
+    /// Sends the next statement or, in a pipelined session, as many as may be on their way.
+    fn send_ahead(
+        &mut self,
+        statements: &mut Statements,
+        sent: &mut VecDeque<InputStatement>,
+    ) -> Result<(), Failure> {
+        let most = if self.session.is_pipelined() {
+            AHEAD_STATEMENTS
+        } else {
+            1
+        };
+        // Small statements are sent in batches.
+        if sent.len() > most / 2 {
+            return Ok(());
+        }
+        let mut bytes: usize = sent.iter().map(|statement| statement.bytes().len()).sum();
+        while sent.len() < most && bytes < AHEAD_BYTES {
+            let Some(statement) = statements.next().transpose()? else {
+                break;
+            };
+            if self.session.is_pipelined() {
+                self.session.enqueue(statement.bytes(), statement.quoting);
+            } else {
+                self.session.run(statement.bytes(), self.standing.quoting);
+            }
+            bytes += statement.bytes().len();
+            sent.push_back(statement);
+        }
+        Ok(())
+    }
+
     /// Runs one statement; its results go to `out`.
     ///
     /// # Errors
@@ -230,8 +295,18 @@ impl<'a> Running<'a> {
         interrupts: &mut Interrupts,
         out: &mut Out<'_>,
     ) -> Result<StatementEnd, Failure> {
-        out.writer.statement(statement, &mut out.page);
         self.session.run(&statement.text, self.standing.quoting);
+        self.await_end(statement, interrupts, out).await
+    }
+
+    /// Passes on the results of the oldest statement that was sent.
+    async fn await_end(
+        &mut self,
+        statement: &Statement,
+        interrupts: &mut Interrupts,
+        out: &mut Out<'_>,
+    ) -> Result<StatementEnd, Failure> {
+        out.writer.statement(statement, &mut out.page);
         loop {
             let told = tokio::select! {
                 biased;
@@ -305,19 +380,38 @@ impl<'a> Running<'a> {
                 "interrupted by {signal}; the statement may still run on {pod} (connection {id}), it could not be stopped: {why}"
             ),
         };
-        Failure::new(Kind::Interrupted, message)
+        let failure = Failure::new(Kind::Interrupted, message);
+        match self.ended_before_kill {
+            0 => failure,
+            count => failure.and(&format!(
+                "before that, {count} more had ended than are shown"
+            )),
+        }
     }
 
     /// Kills the statement over a second connection, and discards its output meanwhile: a server that waits for its client does not
     /// notice the kill.
     async fn kill(&mut self) -> Result<(), Why> {
         let SqlContext { api, login, .. } = self.place;
-        let killing = kill_query(api, &self.server.pod, login, self.standing.connection, KILL);
-        let session = &mut self.session;
+        let (pod, id, is_pipelined) = (
+            &self.server.pod,
+            self.standing.connection,
+            self.session.is_pipelined(),
+        );
+        let killing = async {
+            if is_pipelined {
+                kill_connection(api, pod, login, id, KILL).await
+            } else {
+                kill_query(api, pod, login, id, KILL).await
+            }
+        };
+        let (session, ended) = (&mut self.session, &mut self.ended_before_kill);
         let draining = async {
             while let Ok(told) = session.next().await {
-                if matches!(told, StatementOutput::Done(_)) {
-                    break;
+                match told {
+                    StatementOutput::Done(Done { error: None, .. }) if is_pipelined => *ended += 1,
+                    StatementOutput::Done(_) => break,
+                    _ => {}
                 }
             }
         };

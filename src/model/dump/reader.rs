@@ -54,6 +54,8 @@ pub struct Statement {
     pub quoting: Quoting,
     /// The names of databases and tables in `meaning` are in lower case.
     folds_names: bool,
+    /// It ends with `\G`.
+    pub is_vertical: bool,
 }
 
 impl Statement {
@@ -93,6 +95,8 @@ pub struct DumpReader {
     is_of_mariadb_dump: bool,
     has_named_database: bool,
     folds_names: bool,
+    accepts_cut: bool,
+    is_cut: bool,
 }
 
 impl DumpReader {
@@ -108,6 +112,8 @@ impl DumpReader {
             is_of_mariadb_dump: false,
             has_named_database: false,
             folds_names: false,
+            accepts_cut: false,
+            is_cut: false,
         }
     }
 
@@ -151,6 +157,18 @@ impl DumpReader {
         };
     }
 
+    /// Reads on after output of mariadb-dump that lacks its end; [`Self::is_cut`] tells of it.
+    #[must_use]
+    pub const fn accepting_cut(mut self) -> Self {
+        self.accepts_cut = true;
+        self
+    }
+
+    #[must_use]
+    pub const fn is_cut(&self) -> bool {
+        self.is_cut
+    }
+
     #[cfg(test)]
     pub(super) fn with_max_statement(mut self, bytes: usize) -> Self {
         self.files[0].max_statement = bytes;
@@ -182,6 +200,7 @@ impl DumpReader {
                         location,
                         database: self.database.clone(),
                         quoting: self.quoting,
+                        is_vertical: std::mem::take(&mut file.was_vertical),
                     };
                     self.note_statement(&statement);
                     if !statement.text.is_empty() {
@@ -191,18 +210,22 @@ impl DumpReader {
             }
         }
 
-        if self.awaits_end {
+        self.ensure_dump_has_ended()?;
+        Ok(None)
+    }
+
+    const fn ensure_dump_has_ended(&mut self) -> Result<(), DumpError> {
+        self.is_cut |= self.awaits_end;
+        if self.awaits_end && !self.accepts_cut {
             return Err(DumpError::Cut);
         }
-        Ok(None)
+        Ok(())
     }
 
     fn note_comment(&mut self, line: &str) -> Result<(), DumpError> {
         if line.starts_with("-- MariaDB dump ") || line.starts_with("-- MySQL dump ") {
             // Several dumps may follow each other in one file.
-            if self.awaits_end {
-                return Err(DumpError::Cut);
-            }
+            self.ensure_dump_has_ended()?;
             self.awaits_end = true;
             self.is_of_mariadb_dump = true;
         } else if line.starts_with("-- Dump completed") {

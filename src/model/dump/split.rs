@@ -33,6 +33,8 @@ pub(super) struct Splitter {
     /// Whether lines end with CRLF. `None`: no line has ended outside of a string yet.
     has_crlf: Option<bool>,
     pub(super) max_statement: usize,
+    /// The last statement has ended with `\G`.
+    pub(super) was_vertical: bool,
 }
 
 impl Splitter {
@@ -45,6 +47,7 @@ impl Splitter {
             delimiter: b";".to_vec(),
             has_crlf: None,
             max_statement: MAX_STATEMENT,
+            was_vertical: false,
         }
     }
 
@@ -156,6 +159,7 @@ impl Splitter {
         }
 
         let mut text = self.take(length);
+        self.was_vertical = self.rest().starts_with(br"\G");
         self.consume(delimiter_length);
         if delimiter_length == 0 {
             // It may end with a comment.

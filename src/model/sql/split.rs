@@ -1,5 +1,7 @@
 //! Splits a text into its statements.
 
+use std::borrow::Cow;
+
 use super::piece::{Piece, PieceKind, Quoting, pieces};
 
 /// The delimiter in the input of the client in the pod. No text of a user contains it.
@@ -192,8 +194,7 @@ impl Cutter<'_> {
 
 /// `statement` as the client in the pod must get it: the client takes the bare word `delimiter` and a blank for a command of
 /// its own, wherever it stands (seen on 10.11 and 11.8); before a line end it does not.
-#[must_use]
-pub fn for_client(statement: &str, quoting: Quoting) -> String {
+fn for_client(statement: &str, quoting: Quoting) -> String {
     let mut text = String::with_capacity(statement.len());
     let mut after_delimiter = false;
     for piece in pieces(statement, quoting) {
@@ -208,6 +209,30 @@ pub fn for_client(statement: &str, quoting: Quoting) -> String {
             piece.kind == PieceKind::Word && piece.text.to_ascii_lowercase().ends_with("delimiter");
     }
     text
+}
+
+/// The same for a statement in any character set.
+#[must_use]
+pub fn for_client_bytes(statement: &[u8], quoting: Quoting) -> Cow<'_, [u8]> {
+    const COMMAND: &[u8] = b"delimiter ";
+    let has_command = memchr::memchr2_iter(b'm', b'M', statement).any(|at| {
+        let word = at
+            .checked_sub(4)
+            .and_then(|start| statement.get(start..start + COMMAND.len()));
+        word.is_some_and(|word| word.eq_ignore_ascii_case(COMMAND))
+    });
+    if !has_command {
+        return Cow::Borrowed(statement);
+    }
+
+    // One character for each byte.
+    let text: String = statement.iter().copied().map(char::from).collect();
+    Cow::Owned(
+        for_client(&text, quoting)
+            .chars()
+            .map(|byte| byte as u8)
+            .collect(),
+    )
 }
 
 #[cfg(test)]
@@ -317,6 +342,13 @@ mod tests {
         assert_eq!(
             sent("select mydelimiter from t"),
             "select mydelimiter\nfrom t"
+        );
+        assert_eq!(
+            *for_client_bytes(
+                b"select '\xff delimiter ' as Delimiter from t",
+                Quoting::default()
+            ),
+            *b"select '\xff delimiter ' as Delimiter\nfrom t"
         );
         let kept = [
             "select 'delimiter x'",

@@ -453,3 +453,25 @@ pub fn nothing_leaks(stage: &Stage) -> Result<()> {
     }
     Ok(())
 }
+
+/// A large input is sent ahead of its results, and still ends at its first error.
+pub fn large_input_stops_at_an_error(stage: &Stage) -> Result<()> {
+    let mut input = "CREATE TEMPORARY TABLE short (s CHAR(1)); SET sql_mode = ''; INSERT INTO short VALUES ('long');\n\
+        CREATE TABLE loaded (id INT PRIMARY KEY);\n"
+        .to_owned();
+    for id in (1..=200).chain([7]).chain(201..=400) {
+        input += &format!("INSERT INTO loaded VALUES ({id});\n");
+    }
+    let loaded = run(command(stage, &["--write", "-D", "trial"]), &input, LIMIT)?;
+    let count = rows(stage, &["-e", "SELECT COUNT(*) FROM trial.loaded"])?;
+    sql(stage, &["--write", "-e", "DROP TABLE trial.loaded"])?;
+
+    expect("the error", &loaded, 1, "(statement in line 203)")?;
+    ensure!(
+        loaded.stderr.matches("1265").count() == 1,
+        "{}",
+        loaded.stderr
+    );
+    ensure!(count == serde_json::json!([["200"]]), "{count}");
+    Ok(())
+}

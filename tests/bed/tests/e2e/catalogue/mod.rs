@@ -217,6 +217,11 @@ fn other_groups(one: Version, other: Version) -> Vec<Group> {
                 ),
                 ("sql::values_are_exact", KEEPS, sql::values_are_exact),
                 (
+                    "sql::large_input_stops_at_an_error",
+                    KEEPS,
+                    sql::large_input_stops_at_an_error,
+                ),
+                (
                     "sql::slips_change_nothing",
                     KEEPS,
                     sql::slips_change_nothing,
