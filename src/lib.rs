@@ -116,6 +116,9 @@ fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Ex
         Verb::Backup(BackupArgs {
             verb: BackupVerb::Extract(args),
         }) => commands::backup::extract(request, args, process, printer),
+        Verb::Backup(BackupArgs {
+            verb: BackupVerb::Logs(args),
+        }) => commands::backup::logs(request, args, process, printer),
         Verb::VerifyData(args) => commands::verify_data::run(request, args, process, printer),
         Verb::Operation(args) => {
             commands::operation::operations(request, &args.verb, process, printer)

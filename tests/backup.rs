@@ -392,14 +392,7 @@ async fn a_physical_backup_is_continued_to_a_time() {
     ];
     let extracted = ended(&server, &extract).await;
     insta::assert_snapshot!("extracted", shown(&extracted, &server, folder.path()));
-    assert_eq!(
-        fs::read_to_string(&dump).unwrap(),
-        dump_of("shop", "all rows, and later ones")
-    );
-    assert_eq!(
-        world.lock().backups.replayed,
-        Some(("0-100-7".to_owned(), "2026-01-02 04:00:01".to_owned()))
-    );
+    assert_eq!(world.lock().backups.logs.applied, ["0-100-8", "0-100-9"]);
     let dry = ended(
         &server,
         &["restore", "db", "--from", &physical, "--dry-run"],

@@ -17,6 +17,7 @@ mod objects;
 mod operations;
 mod operator;
 mod permissions;
+mod point_in_time;
 mod prompts;
 mod pvc;
 mod reasons;

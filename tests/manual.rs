@@ -144,6 +144,8 @@ const SCENES: &[Scene] = &[
         "restore db --from pvc/backups/monday --method physical --dry-run",
         replicating,
     ),
+    after(&[BACKUP], "backup logs db.sql", replicating),
+    after(&[BACKUP], "backup logs db.sql -o json", replicating),
     after(&[BACKUP], "backup show db", replicating),
     after(
         &[ON_PVC],

@@ -374,6 +374,7 @@ const COMMANDS: &[Command] = &[
         &["backup", "list", "volumesnapshot/"],
         replicating,
     ),
+    Command::new("backup logs FILE", &["backup", "logs", FILE], replicating).after(BACKUP),
     Command::new(
         "backup schedule NAME",
         SCHEDULE,

@@ -273,6 +273,17 @@ pub const PAGES: &[ManualPage] = &[
         exits: CHANGES,
     },
     ManualPage {
+        command: "backup logs",
+        examples: &[
+            (
+                "Copy the binary logs that are new since the last copy",
+                "backup logs db.sql",
+            ),
+            ("The same for a script", "backup logs db.sql -o json"),
+        ],
+        exits: CHANGES,
+    },
+    ManualPage {
         command: "backup show",
         examples: &[
             (

@@ -19,6 +19,8 @@ pub mod grastate;
 pub mod gtid;
 pub mod gvwstate;
 pub mod kubernetes;
+pub mod log_event;
+pub mod log_summary;
 pub mod manager;
 pub mod names;
 pub mod operator;

@@ -109,6 +109,13 @@ pub struct Gtids {
 }
 
 impl Server {
+    /// Whether the position of its binary log is that of its data.
+    #[must_use]
+    pub const fn logs_all_changes(&self) -> bool {
+        let has_sources = self.galera.is_some() || !self.channels.is_empty();
+        self.binlog.enabled && (self.binlog.logs_replicated || !has_sources)
+    }
+
     /// The last write set that it has committed.
     #[must_use]
     pub fn galera_position(&self) -> Option<Position> {

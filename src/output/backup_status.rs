@@ -8,7 +8,7 @@ use super::age::age;
 use super::status::LastBackupStatus;
 use super::style::Label;
 use super::styled::{Column, Span, Styled};
-use crate::decide::backup::logs::window;
+use crate::decide::backup::logs::Window;
 use crate::decide::schedules::{Schedule, ScheduleState};
 use crate::failure::Exit;
 use crate::model::backup::Backup;
@@ -16,7 +16,7 @@ use crate::model::fact::Fact;
 use crate::model::schedule::BackupCronJob;
 use crate::model::snapshot::Snapshot;
 
-/// What is recorded about the backups of a cluster. No backup file is read.
+/// What is recorded about the backups of a cluster. Of a backup, only the description and the stored logs are read.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -24,6 +24,8 @@ pub struct BackupSummary {
     pub namespace: String,
     pub name: String,
     pub taken: Timestamp,
+    /// `false`: the cluster of the backup of `--from` does not exist in this namespace.
+    pub cluster_exists: bool,
     /// The newest one of `backup create` or of mariadb-operator.
     pub last_backup: Option<LastBackupStatus>,
     /// Of the backup of `--from`, or of the last one of `backup create`.
@@ -41,8 +43,51 @@ pub struct RestoreWindow {
     pub backup: String,
     pub from: Timestamp,
     pub until: Timestamp,
-    /// Why no later time than that of the backup can be restored.
+    /// Why no later time can be restored. `null`: the window reaches until now.
     pub limit: Option<String>,
+    /// Whether the binary logs beside the backup were read; that requires `--from`.
+    pub includes_stored_logs: bool,
+    /// The last second that can be restored from those logs alone.
+    pub stored_until: Option<Timestamp>,
+}
+
+impl RestoreWindow {
+    #[must_use]
+    pub fn new(backup: String, window: Window) -> Self {
+        Self {
+            backup,
+            from: window.from,
+            until: window.until,
+            limit: window.limit,
+            includes_stored_logs: true,
+            stored_until: window.stored_until,
+        }
+    }
+
+    fn describe(&self) -> String {
+        let Self {
+            backup,
+            from,
+            until,
+            ..
+        } = self;
+        let any_second = format!("With {backup} and --to-time, any second from {from} until");
+        match (&self.limit, self.stored_until) {
+            (None, None) => format!("{any_second} now can be restored."),
+            (None, Some(stored)) => {
+                format!("{any_second} now can be restored; without the cluster, until {stored}.")
+            }
+            (Some(why), Some(_)) => format!(
+                "{any_second} {until} can be restored. The window ends there because {why}."
+            ),
+            (Some(why), None) if self.includes_stored_logs => {
+                format!("With {backup}, only {from} can be restored, because {why}.")
+            }
+            (Some(why), None) => format!(
+                "With {backup}, only {from} can be restored, because {why}. --from also reads the binary logs stored beside a backup."
+            ),
+        }
+    }
 }
 
 /// An object that makes backups.
@@ -97,12 +142,30 @@ impl From<Schedule> for ScheduleStatus {
 }
 
 impl BackupSummary {
-    /// `named`: the backup of `--from`.
+    /// Of a backup whose cluster is gone.
+    #[must_use]
+    pub fn without_cluster(backup: &Backup, window: RestoreWindow, now: Timestamp) -> Self {
+        let (namespace, name) = match &backup.origin {
+            Some(origin) => (origin.namespace.clone(), origin.name.clone()),
+            None => ("?".to_owned(), "?".to_owned()),
+        };
+        Self {
+            namespace,
+            name,
+            taken: now,
+            cluster_exists: false,
+            last_backup: None,
+            window: Some(window),
+            schedules: Vec::new(),
+            unread: Vec::new(),
+        }
+    }
+
     #[must_use]
     pub fn new(
         seen: &Snapshot,
         cron_jobs: &Fact<Vec<BackupCronJob>>,
-        named: Option<(String, Backup)>,
+        window: Option<RestoreWindow>,
     ) -> Self {
         let (objects, now) = (&seen.objects, seen.taken);
         let operated = objects
@@ -119,32 +182,6 @@ impl BackupSummary {
                 .flatten()
                 .map(|job| Schedule::of_cron_job(job, now)),
         );
-        let recorded = objects
-            .undertaking
-            .known()
-            .ok()
-            .and_then(|journal| journal.backup.clone());
-        let window = named
-            .or_else(|| recorded.and_then(|last| Some((last.place, *last.description?))))
-            .map(|(place, backup)| {
-                // The clock of the server may be ahead.
-                let limit = window(
-                    seen,
-                    &Backup {
-                        ended: backup.ended.min(now),
-                        ..backup.clone()
-                    },
-                    now,
-                )
-                .err()
-                .map(|failure| failure.message);
-                RestoreWindow {
-                    backup: place,
-                    from: backup.as_of(),
-                    until: if limit.is_some() { backup.as_of() } else { now },
-                    limit,
-                }
-            });
         let logs = seen.members.values().find_map(|member| {
             member
                 .server
@@ -173,6 +210,7 @@ impl BackupSummary {
             namespace: seen.target.namespace.clone(),
             name: seen.target.name.clone(),
             taken: now,
+            cluster_exists: true,
             last_backup: seen.last_backup().map(Into::into),
             window,
             schedules: schedules.map(Into::into).collect(),
@@ -190,6 +228,11 @@ impl BackupSummary {
             .iter()
             .filter(|schedule| !schedule.copies_logs)
             .filter_map(|schedule| Some((schedule.last_success?, schedule.object.as_str())));
+        let named = self
+            .window
+            .iter()
+            .filter(|window| window.includes_stored_logs);
+        let named = named.map(|window| (window.from, window.backup.as_str()));
         scheduled
             .chain(
                 self.last_backup
@@ -197,6 +240,7 @@ impl BackupSummary {
                     .map(|last| (last.as_of, last.place.as_str())),
             )
             .max()
+            .or_else(|| named.max())
     }
 
     fn show_schedules(&self, out: &mut Styled) {
@@ -249,6 +293,11 @@ impl Screen for BackupSummary {
             namespace, name, ..
         } = self;
         match self.newest() {
+            _ if !self.cluster_exists => out.hanging(
+                Vec::new(),
+                Label::Warning,
+                "No cluster was found in this namespace: create one from your manifests, and restore into it.",
+            ),
             Some((at, place)) => out.hanging(
                 Vec::new(),
                 Label::Plain,
@@ -260,20 +309,11 @@ impl Screen for BackupSummary {
                 &format!("No backup of {namespace}/{name} is known: `kubectl mariadb backup create {name}` makes one."),
             ),
         }
-        if let Some(RestoreWindow {
-            backup,
-            from,
-            limit,
-            ..
-        }) = &self.window
-        {
-            let text = match limit {
-                None => format!(
-                    "With {backup} and --to-time, any second from {from} until now can be restored."
-                ),
-                Some(why) => format!("With {backup}, only {from} can be restored, because {why}."),
-            };
-            out.hanging(Vec::new(), Label::Plain, &text);
+        if let Some(window) = &self.window {
+            out.hanging(Vec::new(), Label::Plain, &window.describe());
+        }
+        if !self.cluster_exists {
+            return;
         }
         if self.schedules.is_empty() {
             out.hanging(

@@ -2,6 +2,7 @@
 
 pub mod age;
 pub mod backup;
+pub mod backup_logs;
 pub mod backup_prune;
 pub mod backup_schedule;
 pub mod backup_status;

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::Screen;
 use super::backup::{BackupList, RanBackup, StoredBackup};
+use super::backup_logs::BackupLogs;
 use super::backup_prune::PrunedBackups;
 use super::backup_schedule::ScheduleChange;
 use super::backup_status::BackupSummary;
@@ -59,6 +60,7 @@ fn all() -> Vec<(&'static str, Value)> {
             schema::<SavedTransactions>(SavedTransactions::KIND),
         ),
         (RanBackup::KIND, schema::<RanBackup>(RanBackup::KIND)),
+        (BackupLogs::KIND, schema::<BackupLogs>(BackupLogs::KIND)),
         (CanStop::KIND, schema::<CanStop>(CanStop::KIND)),
         (Explanation::KIND, schema::<Explanation>(Explanation::KIND)),
         (

@@ -208,7 +208,7 @@ impl Drill {
         let sender = Side {
             pod: &pod,
             ip: ip.ok_or_else(|| Why::Failed(format!("{} has no IP address", pod.name)))?,
-            script: in_pod::script(api, &own, &[COPY, SEND, super::replay::BINLOG], call),
+            script: in_pod::script(api, &own, &[COPY, SEND], call),
         };
         let receiver = Side {
             pod: &self.pod,

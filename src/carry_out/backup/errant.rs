@@ -12,7 +12,6 @@ use crate::model::fact::Why;
 use crate::model::gtid::Errant;
 
 use super::SEND;
-use super::replay::BINLOG;
 use super::storage::local::Part;
 
 const ERRANT: &str = include_str!("errant.sh");
@@ -35,7 +34,7 @@ pub async fn save(
     let script = in_pod::script(
         api,
         &[("to", "")],
-        &[SEND, BINLOG, ERRANT],
+        &[SEND, ERRANT],
         &format!("errant {}", starts.join(" ")),
     );
     let mut part = Part::create(file).map_err(local)?;
@@ -63,7 +62,7 @@ fn read_back(file: &Path) -> io::Result<Extracted> {
             .ok()
             .filter(|line| line.contains("\tGTID "))
             .and_then(|line| line.parse::<Change>().ok());
-        if let Some(gtid) = change.and_then(|change| change.gtid.parse().ok()) {
+        if let Some(gtid) = change.map(|change| change.gtid) {
             extracted.add(gtid);
         }
     }

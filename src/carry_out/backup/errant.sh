@@ -29,3 +29,25 @@ print_after() {
   TZ=UTC "$tool" --no-defaults --verbose --skip-gtid-strict-mode --do-domain-ids="${since%%-*}" --do-server-ids="${writer%-*}" \
     ${holds:+--start-position="$since"} "$@"
 }
+
+# Sets logs, the files of the binary log, and tool, the program that reads them.
+find_logs() {
+  find_server
+  find_socket
+  find_client && log_in
+  find_tool mariadb-binlog mysqlbinlog
+  set -- $(ask 'SELECT @@datadir, @@log_bin_index')
+  [ -n "$2" ] || fail "the server has no binary log"
+  index=$2
+  cd "$1" && logs=$(cat "$index") || fail "the list of binary logs cannot be read"
+}
+
+# Sets holds, the file with the transaction $since; empty if that file was purged.
+find_holder() {
+  holds=''
+  for log in $logs; do
+    begins=$(ask "SELECT BINLOG_GTID_POS('${log##*/}', 4)" | tr ',' '\n' | grep "^${since%%-*}-")
+    [ "${begins##*-}" -lt "${since##*-}" ] 2>/dev/null || [ -z "$begins" ] || break
+    holds=$log
+  done
+}

@@ -65,6 +65,7 @@ pub async fn contents(api: &Api, pod: &PodRef, awaited: &Awaited) -> Result<Cont
         databases,
         lower_case_table_names,
         events: Vec::new(),
+        has_all_databases: None,
     })
 }
 
@@ -154,7 +155,7 @@ impl<'a> Order<'a> {
             pod: pod.name.clone(),
             server_version: server.version.to_string(),
         };
-        let (method, has_binlog) = (Method::Logical, server.binlog.enabled);
+        let (method, has_binlog) = (Method::Logical, server.logs_all_changes());
         Ok(Self {
             api,
             pod,

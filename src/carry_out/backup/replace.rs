@@ -186,7 +186,7 @@ impl FileStep<'_> {
         }
         drill.start(backup, place).await?;
         if let Some(until) = point.until {
-            drill.replay(api, self.seen, backup, until).await?;
+            Box::pin(drill.advance(api, self.seen, backup, place, until)).await?;
         }
         if let Some(ordinal) = accounts {
             drill

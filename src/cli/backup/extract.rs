@@ -12,7 +12,8 @@ use crate::model::backup::place::Place;
 ///
 /// A temporary server is started on the backup, in a pod that no client can reach, and dumped to a local file. `restore` accepts that file.
 ///
-/// With `--to-time`, the changes since the backup are applied first. They come from the binary logs of the running cluster.
+/// With `--to-time`, the changes since the backup are applied first. They come from the binary logs that are stored beside it, and from
+/// those of the running cluster.
 #[derive(Args, Clone, Debug)]
 pub struct Extract {
     /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME

@@ -4,6 +4,7 @@ mod create;
 mod errant;
 mod extract;
 mod list;
+mod logs;
 mod prune;
 mod schedule;
 mod show;
@@ -22,6 +23,7 @@ pub use create::{BackupMethod, Create};
 pub use errant::SaveErrant;
 pub use extract::Extract;
 pub use list::List;
+pub use logs::CopyLogs;
 pub use prune::PruneArgs;
 pub use schedule::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
 pub use show::ShowArgs;
@@ -45,6 +47,7 @@ pub enum BackupVerb {
     Create(Create),
     Schedule(Box<ScheduleArgs>),
     List(List),
+    Logs(CopyLogs),
     Prune(PruneArgs),
     Show(ShowArgs),
     Verify(Verify),

@@ -14,7 +14,10 @@ use crate::model::target_name::TargetName;
 pub struct ShowArgs {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
-    /// Show the times that can be restored from this backup [default: the last one of `backup create`]
+    /// Show the times that can be restored from this backup and its stored binary logs, also without a cluster [default: the last one of `backup create`]
     #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = place())]
     pub from: Option<Place>,
+    /// Image of the helper pod that reads a PVC, if the namespace has no cluster
+    #[arg(long, value_name = "IMAGE", requires = "file")]
+    pub image: Option<String>,
 }

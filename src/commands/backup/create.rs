@@ -201,6 +201,7 @@ async fn order<'a>(
         .await
         .map_err(|denied| unseen(denied.into()))?;
     there.databases = select_databases(there.databases, databases, &order.pod.name)?;
+    there.has_all_databases = Some(databases.is_empty());
     there.events = events(&site.api, seen).await;
     Ok(Order {
         contents: there,

@@ -6,17 +6,17 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::carry_out::backup::drill::Drill;
+use crate::carry_out::backup::logs::Changes;
 use crate::carry_out::backup::{DumpOptions, Order, To};
 use crate::cli::Request;
 use crate::cli::backup::{Beside, Extract};
 use crate::decide::backup::databases::select_databases;
-use crate::decide::backup::logs::{Window, window};
+use crate::decide::backup::logs::scope::Scope;
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::route::MemberTraffic;
 use crate::failure::{Exit, Failure};
 use crate::model::backup::place::Place;
 use crate::model::backup::{Backup, Method, listed};
-use crate::model::snapshot::Snapshot;
 use crate::output::Printer;
 use crate::output::backup::StoredBackup;
 use crate::output::transfer::ExpectedSize;
@@ -73,27 +73,26 @@ impl Extraction<'_> {
         pod_timeout: Duration,
         printer: &mut Printer,
     ) -> Result<Backup, Failure> {
-        let later = if let Some(until) = self.to_time {
-            Some((site.with_logs(pod_timeout).await?, until))
-        } else {
-            None
-        };
-        let accepts = |backup: &Backup| {
-            later.as_ref().map_or(Ok(()), |(seen, until)| {
-                window(seen, backup, *until).map(drop)
-            })
+        let changes = match self.to_time {
+            Some(until) => Some((
+                until,
+                Box::pin(site.changes_until(&self.near.named, until, beside, pod_timeout, printer))
+                    .await?,
+            )),
+            None => None,
         };
         let extracting = async |drill: &Drill, backup: &Backup, printer: &mut Printer| {
-            let as_of = match &later {
-                Some((seen, until)) => (
-                    *until,
-                    Some(advanced(site, drill, seen, backup, *until, printer).await?),
-                ),
+            let as_of = match &changes {
+                Some((until, changes)) => {
+                    (*until, Some(apply_changes(drill, changes, printer).await?))
+                }
                 None => (backup.as_of(), backup.gtid.clone()),
             };
             let mut contents = drill.contents().await.map_err(|why| failed(&why))?;
             contents.databases =
                 select_databases(contents.databases, self.databases, "the backup")?;
+            contents.has_all_databases =
+                Some(self.databases.is_empty() && Scope::of(backup).is_complete());
             contents.events.clone_from(&backup.contents.events);
             let names: Vec<&str> = contents
                 .databases
@@ -137,7 +136,7 @@ impl Extraction<'_> {
             near: self.near,
             starts: true,
             default_database: self.databases.first().map(String::as_str),
-            accepts: &accepts,
+            accepts: &|_| Ok(()),
         }
         .run(site, beside, printer, extracting)
         .await?;
@@ -146,31 +145,14 @@ impl Extraction<'_> {
 }
 
 /// Applies the changes since the backup, and returns the GTID position that was reached.
-async fn advanced(
-    site: &Site<'_>,
+async fn apply_changes(
     drill: &Drill,
-    seen: &Snapshot,
-    backup: &Backup,
-    until: Timestamp,
+    changes: &Changes,
     printer: &mut Printer,
 ) -> Result<String, Failure> {
-    let Window { ordinal, since } = window(seen, backup, until)?;
-    let pod = seen.pod_name(ordinal);
-    printer.progress(&format!(
-        "applying the changes after {since} from the binary logs of {pod}, which reach from the backup until now"
-    ));
-    let replay = drill.replay(&site.api, seen, backup, until).await.map_err(|why| {
-        failed(&why).hint("the changes since this backup cannot be applied: choose a newer one, or leave out --to-time")
+    printer.progress("applying the changes from the binary logs");
+    drill.replay(changes).await.map_err(|why| {
+        failed(&why).hint("choose an earlier time or another backup, or leave out --to-time")
     })?;
-
-    let applied = match &replay.last {
-        Some(last) => format!("the last change is {}, from {}", last.gtid, last.at),
-        None => format!("there was no change between the backup and {until}"),
-    };
-    let remaining = match &replay.next {
-        Some(next) => format!("the next one is {}, from {}", next.gtid, next.at),
-        None => format!("the binary logs of {pod} contain no later one"),
-    };
-    printer.progress(&format!("{applied}; {remaining}"));
-    Ok(replay.last.map_or(since, |last| last.gtid))
+    Ok(changes.history.position.to_string())
 }

@@ -11,6 +11,8 @@ use super::storages::{LocalBackup, Storages};
 /// A place that a helper pod can mount, or a local file. A copy is deleted with it.
 pub(in crate::commands) struct Near {
     pub place: Place,
+    /// Where the backup is stored.
+    pub named: Place,
     local: Option<LocalBackup>,
 }
 
@@ -30,12 +32,14 @@ impl Near {
         if matches!(place, Place::Claim(_) | Place::Snapshot(_)) {
             return Ok(Self {
                 place: place.clone(),
+                named: place.clone(),
                 local: None,
             });
         }
         let local = storages.local_backup(place, Path::new(""), printer).await?;
         Ok(Self {
             place: Place::Local(local.path.clone()),
+            named: place.clone(),
             local: Some(local),
         })
     }

@@ -267,6 +267,7 @@ print_description() {
   "gtid": ${gtid:-null},
   "databases": [$(paste -s -d , "$work/databases")],
   "lowerCaseTableNames": $lower_case,
+  "hasAllDatabases": true,
   "events": [$(paste -s -d , "$work/events")],
   "leftOut": [$(paste -s -d , "$work/left-out")],
   "accounts": [$(paste -s -d , "$work/users")],

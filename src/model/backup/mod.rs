@@ -104,6 +104,9 @@ pub struct Contents {
     /// Scheduled events that ran on the primary, or on a Galera member. Replicas have them disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
+    /// Whether these were all databases of users. `None`: an older version has made the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_all_databases: Option<bool>,
 }
 
 impl Contents {

@@ -22,8 +22,7 @@ pub struct Backups {
     pub is_port_blocked: bool,
     /// What the temporary server holds.
     pub drill: Option<String>,
-    /// The binary logs that were applied to it: from where, and up to when.
-    pub replayed: Option<(String, String)>,
+    pub logs: super::binary_logs::BinaryLogs,
     /// The PVCs of physical restores.
     pub claims: BTreeMap<String, Value>,
     /// What was archived, by ordinal and file.
@@ -43,7 +42,7 @@ pub fn sum(text: &str) -> String {
         .collect()
 }
 
-fn setting(script: &[String], name: &str) -> String {
+pub(super) fn setting(script: &[String], name: &str) -> String {
     let start = format!("{name}='");
     script
         .iter()
@@ -158,6 +157,10 @@ impl Shared {
                 self.lock().backups.drill = Some(text);
                 if damaged { Err("no server starts on the backup: [ERROR] InnoDB: corrupted page") } else { Ok(String::new()) }
             }
+            "replay" => {
+                self.replay(&mut exec, &script).await;
+                Ok(String::new())
+            }
             "check" => {
                 Ok("kubectl-mariadb: tables 34\nkubectl-mariadb: rows 1200\nkubectl-mariadb: position 0-100-7\n".to_owned())
             }
@@ -211,18 +214,6 @@ impl Shared {
             .files
             .insert(format!("{file}.part"), (text, None));
         Ok(said)
-    }
-
-    /// In the container of a server: the changes since a backup.
-    pub(super) async fn replay(self, exec: Exec, script: Vec<String>) {
-        let (since, until) = (setting(&script, "since"), setting(&script, "until"));
-        self.lock().backups.replayed = Some((since, until));
-        let report = "kubectl-mariadb: backup ends with #260102  3:00:00 server id 100  end_log_pos 9 \tGTID 0-100-7 trans\n\
-             kubectl-mariadb: stops at 0-100-9\n\
-             #260102  3:59:01 server id 100  end_log_pos 99 \tGTID 0-100-9 trans\n\
-             kubectl-mariadb: compression gzip\nkubectl-mariadb: sent 9\n";
-        self.send_to_peer(exec, &script, ", and later ones", report)
-            .await;
     }
 }
 

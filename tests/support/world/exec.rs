@@ -96,8 +96,11 @@ impl Shared {
             exec.stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }
-        if script.last().is_some_and(|line| line == "replay") {
-            return self.replay(exec, script).await;
+        if script.last().is_some_and(|line| line == "list_logs") {
+            return self.list_logs(exec).await;
+        }
+        if script.last().is_some_and(|line| line == "send_log") {
+            return self.send_log(exec, &script).await;
         }
         if script
             .last()

@@ -13,6 +13,7 @@ use super::server::{Builder, Server};
 
 mod answers;
 pub mod backups;
+pub mod binary_logs;
 mod checks;
 pub mod client;
 mod cluster;

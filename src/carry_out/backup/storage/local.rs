@@ -22,6 +22,10 @@ pub struct LocalStorage;
 
 #[async_trait(?Send)]
 impl Storage for LocalStorage {
+    fn is_local(&self) -> bool {
+        true
+    }
+
     fn display(&self, path: &str) -> String {
         path.to_owned()
     }
@@ -203,6 +207,7 @@ pub async fn download(
 pub fn remove(file: &Path) {
     let _ = fs::remove_file(file);
     let _ = fs::remove_file(with_suffix(file, ".json"));
+    let _ = fs::remove_dir_all(with_suffix(file, ".binlogs"));
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

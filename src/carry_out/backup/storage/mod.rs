@@ -74,6 +74,11 @@ pub trait Storage {
     /// Removes what an unfinished [`FileWriter`] has left.
     async fn discard_unfinished(&self) {}
 
+    /// Whether its paths are those of this machine.
+    fn is_local(&self) -> bool {
+        false
+    }
+
     /// The helper pod of a PVC, to which a server can send directly.
     fn as_claim(&self) -> Option<&claim::Store<'_>> {
         None

@@ -247,7 +247,7 @@ impl Preparation<'_> {
         }
         if self.args.whole.write.dry_run != DryRun::None {
             let backup = storages.describe(&self.from).await?;
-            check_window(site, self.request, self.args, &backup).await?;
+            check_window(site, self.request, self.args, printer).await?;
             return Ok(Source::Forecast(backup));
         }
 

@@ -10,14 +10,13 @@ use crate::cli::operation::Restore;
 use crate::cli::operation::RestoreMethod;
 use crate::cli::write::DryRun;
 use crate::commands::backup::{Near, Site};
-use crate::decide::backup::logs::window;
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::replace::ReplaceRequest;
 use crate::decide::operation::replace::files::RestorePoint;
 use crate::decide::restore::scope::Selection;
 use crate::failure::{Exit, Failure, Kind};
+use crate::model::backup::Method;
 use crate::model::backup::place::Place;
-use crate::model::backup::{Backup, Method};
 use crate::output::Printer;
 use crate::process::{Process, run_async};
 
@@ -74,12 +73,15 @@ async fn physical(
                 .hint("leave out --method physical"),
         );
     }
-    check_window(&site, request, args, &backup).await?;
+    check_window(&site, request, args, printer).await?;
     let near = if args.whole.write.dry_run == DryRun::None {
         Some(Near::get(&args.from, &site.storages(&Beside::default()), printer).await?)
     } else {
         None
     };
+    if let (Some(near), Some(_)) = (&near, args.to_time) {
+        near.fetch_logs(&site.storages(&Beside::default())).await?;
+    }
     let place = match near.as_ref().map_or(&args.from, |near| &near.place) {
         Place::Local(file) => absolute(file)?,
         place => place.to_string(),
@@ -115,15 +117,17 @@ fn absolute(path: &Path) -> Result<String, Failure> {
     })
 }
 
-/// Fails if the binary logs do not reach from `backup` to the time that the user has named.
+/// Fails if the binary logs do not reach from the backup to the time that the user has named.
 async fn check_window(
     site: &Site<'_>,
     request: &Request,
     args: &Restore,
-    backup: &Backup,
+    printer: &mut Printer,
 ) -> Result<(), Failure> {
     if let Some(until) = args.to_time {
-        window(&site.with_logs(request.pod_timeout).await?, backup, until)?;
+        let beside = Beside::default();
+        Box::pin(site.changes_until(&args.from, until, &beside, request.pod_timeout, printer))
+            .await?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::decide::backup::logs::window;
+use crate::decide::backup::logs::Base;
 use crate::decide::operation::action::Range;
 use crate::decide::operation::formation::server;
 use crate::decide::operation::manager;
@@ -106,9 +106,9 @@ pub(super) fn examine(
         is_asked_or_down(seen)?;
         let RestorePoint { backup, until, .. } = &asked.point;
         until
-            .map(|until| window(seen, backup, until))
+            .map(|until| Base::for_time(backup, until, seen.taken))
             .transpose()
-            .map_err(|failure| failure.message)?;
+            .map_err(|error| error.to_string())?;
         let data = range
             .ordinals()
             .map(|ordinal| Ok((ordinal, volume(seen, ordinal, &claims)?)))

@@ -23,6 +23,7 @@ mod groups;
 mod mixes;
 mod operations;
 mod permissions;
+mod point_in_time;
 mod promises;
 mod rebuild;
 mod recover;

@@ -13,6 +13,7 @@ use crate::grastate;
 use crate::groups::Group;
 use crate::operations;
 use crate::permissions;
+use crate::point_in_time;
 use crate::rebuild;
 use crate::recover;
 use crate::replica;
@@ -58,6 +59,24 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
         group(
             Shape::new(Kind::Replication, Version::V11_8),
             &[("copies::with_tls", SPOILS, copies::with_tls)],
+        ),
+    ]);
+    groups.extend([
+        group(
+            Shape::new(Kind::Replication, Version::V11_8),
+            &[(
+                "point_in_time::from_a_schedule",
+                SPOILS,
+                point_in_time::from_a_schedule,
+            )],
+        ),
+        group(
+            Shape::new(Kind::Single, Version::V10_11),
+            &[(
+                "point_in_time::from_local_files",
+                SPOILS,
+                point_in_time::from_local_files,
+            )],
         ),
     ]);
     let documents = [
