@@ -1,6 +1,6 @@
-# Runs compressed SQL. POSIX sh, after client.sh and common.sh. Set by the caller: packer (the program that decompresses it, if known), and from
-# (a path). Without that and outside of a relay, the SQL comes from stdin and has $size bytes. filter: a program for
-# sed -E through which the SQL passes, or empty.
+# Runs compressed SQL from binary logs, or the accounts of a server, on a temporary server. POSIX sh, after client.sh and common.sh. Set by
+# the caller: packer (the program that decompresses it, if known), and from (a path). Without that and outside of a relay, the SQL comes from
+# stdin and has $size bytes.
 
 print_file() {
   if [ -n "$relay_route" ]; then receive_from_peer
@@ -22,24 +22,10 @@ unpack() {
   { printf "\\$1\\$2"; cat; } | ${3:-cat}
 }
 
-apply_filter() {
-  if [ -n "$filter" ]; then LC_ALL=C sed -E "$filter"; else cat; fi
-}
-
-# Removes the first line of a newer dump, which enables sandbox mode: clients from before June 2024 do not understand it. Tables may be older
-# than the limits of strict mode, and a client that uses a table must not delay the load for a day.
+# Tables may be older than the limits of strict mode.
 prepare_sql() {
-  echo 'SET SESSION innodb_strict_mode = OFF, lock_wait_timeout = 60;'
-  IFS= read -r line
-  case $line in '/*M!999999'*) IFS= read -r line ;; esac
-  printf '%s\n' "$line"
-  # Current rows of system-versioned tables end with the last moment that a server knows, which is a later one from 11.5 on.
-  made=${line%%-MariaDB,*}
-  case ${made##*[ -]}/$(ask 'SELECT VERSION()') in
-  10.*/10.*|10.*/11.[0-4].*|11.[0-4].*/10.*|11.[0-4].*/11.[0-4].*) cat ;;
-  10.*|11.[0-4].*) LC_ALL=C sed "s/'2038-01-19 03:14:07\.999999'/'2106-02-07 06:28:15.999999'/g" ;;
-  *) cat ;;
-  esac
+  echo 'SET SESSION innodb_strict_mode = OFF;'
+  cat
 }
 
 # A dump may contain larger rows than this server accepts, and Galera replicates no rows of MyISAM and Aria tables by default.
@@ -64,7 +50,7 @@ load() {
   [ -z "$packer" ] || command -v "$packer" >/dev/null 2>&1 || fail "the container has no $packer"
   beat
   accept_all >&2
-  ended=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | apply_filter | prepare_sql |
+  ended=$({ print_file | { unpack; echo "unpacked:$?" >&3; } | prepare_sql |
     { query --max-allowed-packet=1G --binary-mode >&2; echo "loaded:$?" >&3; }; } 3>&1)
   accept_as_before >&2
   rest
