@@ -31,8 +31,6 @@ pub struct DumpOptions {
     pub managed_users: Vec<String>,
     /// No client writes to the databases. Only then are FLOAT values exact.
     pub is_frozen: bool,
-    /// The dump has one database, and no statement that creates or selects it.
-    pub omits_database: bool,
     /// The dump has only parts of its databases, so it does not drop them.
     pub is_partial: bool,
     /// Views that the server does not have, and the dump creates at its end.
@@ -147,23 +145,17 @@ impl PreparedDump {
         if plan.with_history {
             common.push("--dump-history".to_owned());
         }
-        let mut selection = common.clone();
-        if !options.omits_database {
-            selection.push("--databases".to_owned());
-        }
-        let selection = format!("{} -- \"$@\"", shell_words(&selection));
+        let selection = format!("{} --databases -- \"$@\"", shell_words(&common));
 
         let mut passes = vec![format!(
             "print_tables {} {selection}",
             shell_words(&self.first_pass_options(options))
         )];
         for (table, query) in &plan.exact_rows {
-            if !options.omits_database {
-                passes.push(print_text(&format!(
-                    "USE {};\n",
-                    quote_name(&table.database)
-                )));
-            }
+            passes.push(print_text(&format!(
+                "USE {};\n",
+                quote_name(&table.database)
+            )));
             let filter = format!("--where=0 UNION ALL {query}");
             let words = [
                 filter,
@@ -210,10 +202,7 @@ impl PreparedDump {
     fn first_pass_options(&self, options: &DumpOptions) -> Vec<String> {
         let plan = &self.plan;
         let switches = [
-            (
-                "--add-drop-database",
-                !options.omits_database && !options.is_partial,
-            ),
+            ("--add-drop-database", !options.is_partial),
             ("--events", plan.events == EventPass::WithTables),
             ("--triggers", plan.exact_rows.is_empty()),
         ];
