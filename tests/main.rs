@@ -4,6 +4,7 @@ mod support;
 
 mod backup;
 mod backup_schedule;
+mod backup_storage;
 mod complete;
 mod connect;
 mod contract;

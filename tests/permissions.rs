@@ -763,7 +763,7 @@ const MIDDLE: &str = "
 `status --watch` requires the same as `wait`, `--settled` the same as `status`. Without the verb `watch` they list every ten seconds.
 
 Who may exec into a database pod can do anything in it: grant that only to those who are on call. Passwords stay in the container. A
-command reads a Secret only if `--password-from` names it. The roles below leave Secrets out: grant `get` on this one Secret
+command reads a Secret only if `--password-from` names it, or the bucket of a `backup/NAME` that is read. The roles below leave Secrets out: grant `get` on this one Secret
 (`resourceNames`), not on all.
 
 `version` and `status` show the version of mariadb-operator only to users who may list Deployments in all namespaces. The roles leave that

@@ -404,6 +404,13 @@ pub async fn list_backups(
     })
 }
 
+/// A Backup or PhysicalBackup as the API server has returned it, without its runs.
+#[must_use]
+pub fn backup_of_object(object: &serde_json::Value, kind: BackupKind) -> Option<OperatorBackup> {
+    let object: raw::Backup = serde_json::from_value(object.clone()).ok()?;
+    object.into_model(kind).map(|(_, (_, backup))| backup)
+}
+
 /// The jobs of backups, by namespace.
 pub async fn list_backup_runs(
     api: &Api,

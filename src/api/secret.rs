@@ -1,4 +1,4 @@
-//! The password that `--password-from` names. The user requires the permission to read the Secret.
+//! Values of Secrets, such as the password that `--password-from` names. The user requires the permission to read them.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +33,34 @@ pub async fn with_password(
         return Err(Failure::new(Kind::Usage, message));
     }
     let namespace = api.namespace().to_owned();
+    let encoded = read_encoded(&api, key, "--password-from").await?;
+    match read(&encoded) {
+        Some(password) => Ok(api.with_password(Password(password))),
+        None => {
+            let message = format!(
+                "{key} in namespace {namespace} contains no password: it is empty, or not one line of text"
+            );
+            Err(Failure::new(Kind::NotFound, message))
+        }
+    }
+}
+
+/// The value of a key of a Secret in the current namespace. `named_by`: what names it, for messages.
+///
+/// # Errors
+/// The Secret does not exist, cannot be read, or has no such key.
+pub async fn read_secret_key(
+    api: &Api,
+    key: &SecretKey,
+    named_by: &str,
+) -> Result<Vec<u8>, Failure> {
+    let encoded = read_encoded(api, key, named_by).await?;
+    let invalid = |_| Failure::new(Kind::Other, format!("{key} is not valid base64"));
+    STANDARD.decode(encoded).map_err(invalid)
+}
+
+async fn read_encoded(api: &Api, key: &SecretKey, named_by: &str) -> Result<String, Failure> {
+    let namespace = api.namespace().to_owned();
     let ask = ApiRequest {
         verb: "get",
         group: "/api/v1",
@@ -43,7 +71,7 @@ pub async fn with_password(
     let secret: Secret = api.get(&ask).await.map_err(|trouble| match trouble.kind {
         Kind::NotFound => {
             let message = format!(
-                "the Secret {} that --password-from names does not exist in namespace {namespace}",
+                "the Secret {} that {named_by} names does not exist in namespace {namespace}",
                 key.name
             );
             Failure::new(Kind::NotFound, message)
@@ -64,15 +92,7 @@ pub async fn with_password(
         );
         return Err(Failure::new(Kind::NotFound, message));
     };
-    match read(encoded) {
-        Some(password) => Ok(api.with_password(Password(password))),
-        None => {
-            let message = format!(
-                "{key} in namespace {namespace} contains no password: it is empty, or not one line of text"
-            );
-            Err(Failure::new(Kind::NotFound, message))
-        }
-    }
+    Ok(encoded.clone())
 }
 
 /// One line of text. A newline at the end, which editors and `echo` add, is removed.

@@ -5,10 +5,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::Screen;
 use super::age::duration;
 use super::style::Label;
 use super::styled::{Column, Span, Styled};
+use super::{Printer, Screen};
 use crate::failure::Exit;
 use crate::model::backup::place::Place;
 use crate::model::backup::{Backup, Compression, Database, Stored, listed as names_of};
@@ -43,7 +43,7 @@ pub struct StoredBackup {
     pub galera_position: Option<String>,
     /// Empty: they are not known before a server has started on the backup.
     pub databases: Vec<Database>,
-    /// `null`, like the checksum: a snapshot, or a file of another program.
+    /// `null`: it is not compressed or, if it has no checksum either, a snapshot or a file of another program.
     pub compression: Option<&'static str>,
     /// `null`: the storage does not report the size of this snapshot.
     pub size_bytes: Option<u64>,
@@ -115,6 +115,19 @@ impl StoredBackup {
             size_bytes: backup.dump.known_size(),
             sha256: backup.dump.sha256.clone(),
         }
+    }
+}
+
+impl Printer {
+    /// Shows a backup that was just made. If it went to stdout, it is described on stderr.
+    pub fn show_new_backup(&mut self, place: &Place, backup: &Backup) -> Exit {
+        let mut shown = StoredBackup::new(place, backup);
+        if !place.is_stream() {
+            return self.show(&shown);
+        }
+        "the output".clone_into(&mut shown.file);
+        self.brief(|out| shown.screen(false, out));
+        Exit::Ok
     }
 }
 

@@ -124,6 +124,11 @@ impl Printer {
         self.flags = flags;
     }
 
+    /// Hands stdout over for the bytes of a backup. Later output for stdout is discarded.
+    pub fn take_stdout(&mut self) -> Box<dyn Write + Send> {
+        std::mem::replace(&mut self.stdout, Box::new(io::sink()))
+    }
+
     /// Where the lines of `-v` go.
     #[must_use]
     pub fn log(&self, level: u8) -> Log {

@@ -37,11 +37,15 @@ pub(super) fn method_by_content(path: &Path) -> io::Result<Option<Method>> {
     if is_backup_folder(path) {
         return Ok(Some(Method::Physical));
     }
-    Ok(match open_file(path)?.content {
+    Ok(method_of_content(open_file(path)?.content))
+}
+
+pub(super) const fn method_of_content(content: Content) -> Option<Method> {
+    match content {
         Content::Sql => Some(Method::Logical),
         Content::Mbstream | Content::Tar => Some(Method::Physical),
         Content::Unknown | Content::Empty => None,
-    })
+    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Backups: made from a server, stored in a local file or on a PVC, tried on a temporary server, and loaded.
+//! Backups: made from a server, kept in a [`storage`], tried on a temporary server, and loaded.
 
 mod catalog;
 pub mod drill;
@@ -13,6 +13,7 @@ mod make;
 pub mod operated;
 mod order;
 pub mod reader;
+mod recompress;
 mod replace;
 pub mod restore;
 pub mod schedule;

@@ -204,7 +204,7 @@ impl<'a> Order<'a> {
     }
 
     /// The script that sends the backup: to the other pod of a relay, or else to stdout.
-    pub(super) async fn script(&self) -> Result<String, Why> {
+    pub(super) async fn script(&self, packer: &str) -> Result<String, Why> {
         let (api, pod, options) = (self.api, &self.pod, &self.options);
         let databases = self.database_names();
 
@@ -223,7 +223,11 @@ impl<'a> Order<'a> {
         } else {
             ""
         };
-        let settings = [("position", position), ("packer", ""), ("notes", &notes)];
+        let settings = [
+            ("position", position),
+            ("packer", packer),
+            ("notes", &notes),
+        ];
         Ok(in_pod::script(api, &settings, &[COPY, SEND, DUMP], &call))
     }
 }
@@ -244,8 +248,7 @@ fn note_lines(kind: &str, texts: &[String]) -> String {
 impl Sent {
     /// `said`: the values that the sending script printed.
     pub(super) fn new(said: &str, size_bytes: u64, sha256: String) -> Result<Self, Why> {
-        let compression = value(said, "compression").and_then(Compression::of);
-        let compression = compression
+        let packer = value(said, "compression")
             .ok_or_else(|| Why::Failed("the compression of the backup is unknown".to_owned()))?;
         let ended =
             value(said, "clock").and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
@@ -255,7 +258,7 @@ impl Sent {
         };
         Ok(Self {
             dump: Dump {
-                compression: Some(compression),
+                compression: Compression::of(packer),
                 size_bytes,
                 sha256: Some(sha256),
             },

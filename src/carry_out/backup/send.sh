@@ -17,7 +17,7 @@ send() {
   # 4: the original stdout. 6: the report of dd, which counts the bytes.
   exec 4>&1 5>&2
   if [ -n "$relay_route" ]; then exec 5>&1; else await_client; fi
-  ended=$({ { "$@" | { "$packer" -q -c -1; echo "packed:$?" >&3; } | deliver; } 6>&1 | sed -n 's/^\([0-9]*\) byte.*/sent:\1/p' >&3; } 3>&1)
+  ended=$({ { "$@" | { pack; echo "packed:$?" >&3; } | deliver; } 6>&1 | sed -n 's/^\([0-9]*\) byte.*/sent:\1/p' >&3; } 3>&1)
   rest
   case $ended in *made:0*) ;; *) fail "${tool##*/} did not finish" ;; esac
   case $ended in *packed:0*) ;; *) fail "$packer did not finish" ;; esac
@@ -31,6 +31,8 @@ send() {
   # If this exits before everything has arrived, the exec may lose the rest of the output.
   wait "$awaits"
 }
+
+pack() { if [ "$packer" = cat ]; then cat; else "$packer" -q -c -1; fi; }
 
 count() { LC_ALL=C dd bs=262144 2>&6 || echo lost >&3; }
 

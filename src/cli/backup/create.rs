@@ -1,5 +1,6 @@
 //! `backup create`.
 
+use std::path::Path;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
@@ -11,7 +12,7 @@ use crate::model::backup::place::Destination;
 use crate::model::target_name::TargetName;
 
 fn destination() -> impl TypedValueParser<Value = Destination> {
-    OsStringValueParser::new().try_map(Destination::parse)
+    OsStringValueParser::new().try_map(|text| Destination::parse(text, Path::is_dir))
 }
 
 /// Back up the databases of a cluster
@@ -22,12 +23,14 @@ fn destination() -> impl TypedValueParser<Value = Destination> {
 /// all files of the server, made by mariadb-backup: faster for large databases. A snapshot is a VolumeSnapshot of the server's PVC, taken
 /// while that server blocks commits. `--to-time` accepts the last two.
 ///
+/// The name tells the format: `.sql` and `.xb` are not compressed, `.gz` is gzip, `.zst` is zstd. `--to -` writes to stdout, not compressed.
+///
 /// The backup appears when it is complete. Its description is stored beside it as FILE.json, with its checksum and position.
 #[derive(Args, Clone, Debug)]
 pub struct Create {
     /// NAME, sts/NAME or mariadb/NAME [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
-    /// Local file to create, pvc/NAME[/FILE], s3://BUCKET/KEY or volumesnapshot/NAME. backup/NAME or physicalbackup/NAME: mariadb-operator
+    /// Local file to create, pvc/NAME[/PATH], s3://BUCKET/KEY (also gs:// and az://), - or volumesnapshot/NAME. backup/NAME or physicalbackup/NAME: mariadb-operator
     /// makes the backup now, as this object of it describes [default: a local file or a snapshot, named by cluster and time]
     #[arg(id = "new_file", long = "to", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = destination())]
     pub to: Option<Destination>,

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::carry_out::backup::operated::Description;
 use crate::carry_out::backup::storage::snapshot::NewSnapshot;
+use crate::carry_out::backup::storage::stream::StreamWriter;
 use crate::carry_out::backup::storage::{Storage, StorageError};
 use crate::carry_out::backup::{Order, contents, events};
 use crate::cli::Request;
@@ -14,6 +15,7 @@ use crate::decide::backup::request::{BackupRequest, choose_place};
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::backup::source::{awaited, source};
 use crate::failure::{Exit, Failure, Kind};
+use crate::model::backup::format::FileFormat;
 use crate::model::backup::place::{Destination, Place};
 use crate::model::backup::{Backup, Method, listed};
 use crate::model::fact::Why;
@@ -22,7 +24,7 @@ use crate::model::operator::BackupKind;
 use crate::model::snapshot::Snapshot;
 use crate::observe::{self, Depth};
 use crate::output::Printer;
-use crate::output::backup::{RanBackup, StoredBackup};
+use crate::output::backup::RanBackup;
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, limited, run_async, until_interrupted};
 
@@ -38,7 +40,7 @@ pub fn create(request: &Request, args: &Create, process: &Process, printer: &mut
         }
         (Ok(method), _) => {
             match run_async(false, recorded(method, request, args, process, printer)) {
-                Ok((place, backup)) => printer.show(&StoredBackup::new(&place, &backup)),
+                Ok((place, backup)) => printer.show_new_backup(&place, &backup),
                 Err(failure) => printer.fail(&failure),
             }
         }
@@ -77,12 +79,21 @@ async fn recorded(
         _ => None,
     };
     let place = choose_place(given, method, &site.target.name, process.clock.now());
-    if let Place::Local(file) = &place {
-        free(file)?;
+    ensure_can_create(&place)?;
+    if place.is_stream() && method == Method::Physical && process.terminal.stdout_is {
+        let failure = Failure::new(
+            Kind::Usage,
+            "a physical backup is not written to a terminal",
+        );
+        return Err(failure.hint("redirect the output, or name a file"));
     }
+
     let seen = site.seen(request.pod_timeout).await?;
     let backup = Box::pin(stored(&place, method, &site, &seen, args, printer)).await?;
-    if let Err(denied) = site.record(&place, &backup).await {
+    // It is not known whether the reader of stdout has kept the backup.
+    if !place.is_stream()
+        && let Err(denied) = site.record(&place, &backup).await
+    {
         let why = Why::from(denied);
         printer.progress(&format!("`status` will not show this backup, because it could not be recorded in the cluster: {why}"));
     }
@@ -275,6 +286,14 @@ async fn stored(
             snapshot.abandon().await;
             made
         }
+        _ if place.is_stream() => {
+            let stdout = StreamWriter(printer.take_stdout());
+            let making = async {
+                let made = order.stream(stdout, printer.transfer(expected)).await;
+                made.map_err(|error| explain(error.into()))
+            };
+            ended(process, args.timeout, Box::pin(making)).await
+        }
         _ => {
             let path = place.path();
             let making = async |storage: &dyn Storage| {
@@ -295,6 +314,22 @@ async fn stored(
                 .open(place, Access::Write, making)
                 .await
                 .map_err(note_no_backup)
+        }
+    }
+}
+
+/// Checks what can be checked of a new backup without opening its storage.
+pub(super) fn ensure_can_create(place: &Place) -> Result<(), Failure> {
+    match place {
+        Place::Snapshot(_) => Ok(()),
+        _ if place.is_stream() => Ok(()),
+        _ => {
+            FileFormat::of_name(&place.path())
+                .map_err(|error| Failure::new(Kind::Usage, error.to_string()))?;
+            match place {
+                Place::Local(file) => free(file),
+                _ => Ok(()),
+            }
         }
     }
 }

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use crate::carry_out::backup::drill::Drill;
 use crate::carry_out::backup::logs::Changes;
+use crate::carry_out::backup::storage::stream::StreamWriter;
 use crate::carry_out::backup::{DumpOptions, Order, To};
 use crate::cli::Request;
 use crate::cli::backup::{Beside, Extract};
@@ -18,11 +19,10 @@ use crate::failure::{Exit, Failure};
 use crate::model::backup::place::Place;
 use crate::model::backup::{Backup, Method, listed};
 use crate::output::Printer;
-use crate::output::backup::StoredBackup;
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
-use super::create::free;
+use super::create::ensure_can_create;
 use super::near::Near;
 use super::site::{Site, failed};
 use super::storages::Storages;
@@ -36,7 +36,7 @@ pub fn extract(
     printer: &mut Printer,
 ) -> Exit {
     let work = async {
-        free(&args.to)?;
+        ensure_can_create(&Place::Local(args.to.clone()))?;
         let storages = Storages::new(request, &args.beside, process);
         let near = Near::get(&args.file, &storages, printer).await?;
         let site = Site::find(request, args.beside.like.as_ref(), near.cluster(), process).await?;
@@ -51,7 +51,7 @@ pub fn extract(
             .await
     };
     match run_async(false, work) {
-        Ok(backup) => printer.show(&StoredBackup::new(&Place::Local(args.to.clone()), &backup)),
+        Ok(backup) => printer.show_new_backup(&Place::Local(args.to.clone()), &backup),
         Err(failure) => printer.fail(&failure),
     }
 }
@@ -104,6 +104,7 @@ impl Extraction<'_> {
                 listed(&names),
                 self.to.display()
             ));
+            let stdout = (self.to == Path::new("-")).then(|| printer.take_stdout());
             let told = printer.transfer(ExpectedSize::Uncompressed(contents.data_bytes()));
             let loaded = drill.loaded.get();
             let order = Order {
@@ -127,6 +128,9 @@ impl Extraction<'_> {
                 as_of: Some(as_of),
                 clock: site.process.clock,
             };
+            if let Some(stdout) = stdout {
+                return Ok(order.stream(StreamWriter(stdout), told).await?);
+            }
             order
                 .make(To::Local(self.to), told)
                 .await

@@ -5,6 +5,8 @@ mod create;
 mod errant;
 mod extract;
 mod logs;
+mod foreign_dump;
+mod helper_pod;
 mod near;
 mod prune;
 mod schedule;

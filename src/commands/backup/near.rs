@@ -29,6 +29,7 @@ impl Near {
         storages: &Storages<'_>,
         printer: &mut Printer,
     ) -> Result<Self, Failure> {
+        let place = &storages.resolve(place).await?;
         if matches!(place, Place::Claim(_) | Place::Snapshot(_)) {
             return Ok(Self {
                 place: place.clone(),

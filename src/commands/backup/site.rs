@@ -6,10 +6,9 @@ use serde_json::Value;
 
 use crate::api::Api;
 use crate::api::connect::connect;
-use crate::api::objects::{Scope, get_stateful_set, list_stateful_sets};
+use crate::api::objects::get_stateful_set;
 use crate::api::secret::with_password;
 use crate::api::writes::{Denied, Resource, read};
-use crate::carry_out::helper::Helpers;
 use crate::carry_out::journal::record_backup;
 use crate::carry_out::prepare::whole_set;
 use crate::cli::Request;
@@ -25,7 +24,9 @@ use crate::model::names::{Ordinal, Target};
 use crate::model::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::{self, Depth};
-use crate::process::{Process, limited, until_interrupted};
+use crate::process::Process;
+
+use super::helper_pod::{helper_mark, with_helper_pod};
 
 /// A cluster, and what helper pods are made from.
 pub(in crate::commands) struct Site<'a> {
@@ -59,34 +60,6 @@ impl<'a> Site<'a> {
         Self::of(api, target, process).await
     }
 
-    /// Any cluster will do, for a helper that only reads files.
-    pub(super) async fn any(
-        request: &Request,
-        like: Option<&TargetName>,
-        process: &'a Process,
-    ) -> Result<Self, Failure> {
-        let api = connect_to(request, process).await?;
-        let target = match like {
-            Some(_) => changed_target(&api, like, false, process.terminal).await?,
-            None => {
-                let sets =
-                    list_stateful_sets(&api, Scope::Namespace(api.namespace()), None).await?;
-                let set = sets.into_iter().next().ok_or_else(|| {
-                    let text = format!(
-                        "namespace {} has no cluster whose image a helper pod could use",
-                        api.namespace()
-                    );
-                    Failure::new(Kind::NotFound, text)
-                })?;
-                Target {
-                    namespace: set.namespace,
-                    name: set.name,
-                }
-            }
-        };
-        Self::of(api, target, process).await
-    }
-
     pub(super) async fn of(
         api: Api,
         target: Target,
@@ -110,14 +83,10 @@ impl<'a> Site<'a> {
         }
     }
 
-    /// Several commands may run at the same time.
-    fn mark(&self) -> String {
-        self.process.session().chars().take(5).collect()
-    }
-
     /// A helper that mounts a PVC with backups.
     pub(in crate::commands) fn store(&self, claim: &str, writes: bool) -> Result<Helper, String> {
-        self.template().store(&self.mark(), claim, writes)
+        self.template()
+            .store(&helper_mark(self.process), claim, writes)
     }
 
     /// A helper in which a temporary server runs on a backup.
@@ -143,7 +112,7 @@ impl<'a> Site<'a> {
             }
         };
         self.template().drill(
-            &self.mark(),
+            &helper_mark(self.process),
             &volume,
             if let Place::Claim(on) = place {
                 Some(&on.claim)
@@ -242,89 +211,13 @@ impl<'a> Site<'a> {
         let helper = helper.map_err(|why| {
             Failure::new(Kind::Other, format!("no helper pod can be made: {why}"))
         })?;
-        self.has_claims(&helper).await?;
-        let helpers = Helpers::new(
-            &self.api,
-            &self.target.namespace,
-            self.process.clock,
-            self.process.pace.check,
-        );
-        let denied = helpers
-            .prove(std::slice::from_ref(&helper))
-            .await
-            .into_values()
-            .next();
-        if let Some(denied) = denied {
-            return Err(unmade(denied));
-        }
-        let working = async {
-            let worked = helpers.with_pod(&helper, work).await;
-            worked.map_err(|why| failed(&why))?
-        };
-        let worked = until_interrupted(
-            self.process.signals,
-            limited(args.timeout, "nothing was made", Box::pin(working)),
-        )
-        .await;
-        // Also after Ctrl-C. After a second one, the pod ends at its own deadline.
-        let left = until_interrupted(self.process.signals, async {
-            Ok(Box::pin(helpers.remove_all()).await)
-        })
-        .await;
-        let left = left.unwrap_or_else(|_| vec![helper.name.clone()]);
-        let worked = worked.map_err(|failure| match failure.kind {
-            Kind::Interrupted => failure.and("the cluster was not changed"),
-            _ => failure,
-        });
-        worked.map_err(|failure| match left.is_empty() {
-            true => failure,
-            false => failure.and(&format!(
-                "not removed yet: {}, which ends by itself",
-                left.join(", ")
-            )),
-        })
-    }
-}
-
-impl Site<'_> {
-    /// A pod would wait for a PVC that does not exist.
-    async fn has_claims(&self, helper: &Helper) -> Result<(), Failure> {
-        for (claim, _) in &helper.claims {
-            if matches!(
-                read(&self.api, Resource::Claims, &self.target.namespace, claim).await,
-                Err(Denied::Gone)
-            ) {
-                let text = format!(
-                    "there is no PVC {claim} in namespace {}",
-                    self.target.namespace
-                );
-                return Err(Failure::new(Kind::NotFound, text).hint("`kubectl get pvc` shows them"));
-            }
-        }
-        Ok(())
+        with_helper_pod(&self.api, self.process, &[helper], args.timeout, work).await
     }
 }
 
 pub(super) async fn connect_to(request: &Request, process: &Process) -> Result<Api, Failure> {
     let flags = (&request.connection).into();
     connect(&flags, &process.env, process.home.as_deref()).await
-}
-
-fn unmade(denied: Denied) -> Failure {
-    match denied {
-        Denied::Forbidden(permission) => Failure::new(
-            Kind::Forbidden,
-            "a helper pod is required, and you may not create one".to_owned(),
-        )
-        .hint(format!("you need the permission to {permission}")),
-        denied => Failure::new(
-            Kind::Other,
-            format!(
-                "a helper pod is required, and the API server rejects it: {}",
-                Why::from(denied)
-            ),
-        ),
-    }
 }
 
 pub(in crate::commands) fn failed(why: &Why) -> Failure {

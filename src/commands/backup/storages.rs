@@ -2,22 +2,31 @@
 
 use std::path::{Path, PathBuf};
 
+use tokio::sync::OnceCell;
+
+use crate::api::Api;
+use crate::api::objects::{Scope, list_stateful_sets};
 use crate::carry_out::backup::foreign::is_backup_folder;
 use crate::carry_out::backup::storage::claim::Store;
 use crate::carry_out::backup::storage::local::{self, LocalStorage};
 use crate::carry_out::backup::storage::object::{BucketStorage, Environment};
+use crate::carry_out::backup::storage::operator::OperatorStorage;
 use crate::carry_out::backup::storage::snapshot::SnapshotStorage;
 use crate::carry_out::backup::storage::{Storage, StorageError};
 use crate::cli::Request;
 use crate::cli::backup::Beside;
+use crate::commands::cluster::changed_target;
+use crate::decide::helper::{Helper, standalone_stores};
 use crate::failure::{Failure, Kind};
 use crate::model::backup::Backup;
-use crate::model::backup::place::Place;
+use crate::model::backup::place::{OperatorObject, Place};
+use crate::model::names::Target;
 use crate::output::Printer;
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, limited, until_interrupted};
 
 use super::create::free;
+use super::helper_pod::{helper_mark, with_helper_pod};
 use super::site::{Site, connect_to, failed};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +46,7 @@ pub(in crate::commands) struct Storages<'a> {
 enum ClusterAccess<'a> {
     Known(&'a Site<'a>),
     /// Local files and buckets require no Kubernetes.
-    OnDemand(&'a Request),
+    OnDemand(&'a Request, Box<OnceCell<Api>>),
 }
 
 /// A backup in a local file. A copy is deleted with this value, unless it is kept.
@@ -76,13 +85,13 @@ impl Site<'_> {
 
 impl<'a> Storages<'a> {
     /// For a command that may run without a cluster.
-    pub(in crate::commands) const fn new(
+    pub(in crate::commands) fn new(
         request: &'a Request,
         beside: &'a Beside,
         process: &'a Process,
     ) -> Self {
         Self {
-            cluster: ClusterAccess::OnDemand(request),
+            cluster: ClusterAccess::OnDemand(request, Box::default()),
             process,
             beside,
         }
@@ -100,29 +109,65 @@ impl<'a> Storages<'a> {
             Place::Local(_) => self.until_ended(work(&LocalStorage)).await,
             Place::Claim(on) => Box::pin(self.open_claim(&on.claim, access, work)).await,
             Place::Bucket { bucket, .. } => {
-                let environment = Environment {
+                let mut environment = Environment {
                     variables: self.process.env.clone(),
                     home: self.process.home.clone(),
                     ca_bundle: None,
                 };
-                let opening = async { Ok(BucketStorage::open(bucket, &environment).await?) };
+                let opening = async {
+                    if let Some(object) = &bucket.configured_by {
+                        let operator = OperatorStorage::read(self.api().await?, object).await?;
+                        environment = operator.environment(environment).await?;
+                    }
+                    Ok(BucketStorage::open(bucket, &environment).await?)
+                };
                 let storage = self.until_ended(opening).await?;
                 let result = self.until_ended(work(&storage)).await;
                 storage.discard_unfinished().await;
                 result
             }
             Place::Snapshot(_) => {
-                let api = match self.cluster {
-                    ClusterAccess::Known(site) => &site.api,
-                    ClusterAccess::OnDemand(request) => &connect_to(request, self.process).await?,
-                };
+                let api = self.api().await?;
                 self.until_ended(work(&SnapshotStorage::new(api))).await
             }
         }
     }
 
+    /// The folder of `backup/NAME` or `physicalbackup/NAME`. Any other place is returned as it is.
+    pub(in crate::commands) async fn resolve_folder(
+        &self,
+        place: &Place,
+    ) -> Result<Place, Failure> {
+        match operator_object(place) {
+            Some(object) => OperatorStorage::read(self.api().await?, &object)
+                .await?
+                .folder(),
+            None => Ok(place.clone()),
+        }
+    }
+
+    /// The newest complete backup of `backup/NAME` or `physicalbackup/NAME`. Any other place is
+    /// returned as it is.
+    pub(in crate::commands) async fn resolve(&self, place: &Place) -> Result<Place, Failure> {
+        let Some(object) = operator_object(place) else {
+            return Ok(place.clone());
+        };
+        let api = self.api().await?;
+        let operator = OperatorStorage::read(api, &object).await?;
+        let folder = operator.folder()?;
+
+        let listing = async |storage: &dyn Storage| Ok(storage.list(&folder.path()).await?);
+        let files = Box::pin(self.open(&folder, Access::Read, listing)).await?;
+        let newest = operator.newest_complete(&folder, &files).await?;
+        api.notify(&format!(
+            "the newest complete backup of {object} is {newest}"
+        ));
+        Ok(newest)
+    }
+
     /// The description of a backup, without reading the backup itself.
     pub(in crate::commands) async fn describe(&self, place: &Place) -> Result<Backup, Failure> {
+        let place = &self.resolve(place).await?;
         let path = file_path(place)?;
         let describing = async |storage: &dyn Storage| Ok(storage.describe(&path).await?);
         self.open(place, Access::Read, describing).await
@@ -136,6 +181,7 @@ impl<'a> Storages<'a> {
         folder: &Path,
         printer: &mut Printer,
     ) -> Result<LocalBackup, Failure> {
+        let place = &self.resolve(place).await?;
         let path = file_path(place)?;
         let copy = match place {
             Place::Local(_) => None,
@@ -177,18 +223,66 @@ impl<'a> Storages<'a> {
         access: Access,
         work: impl AsyncFnOnce(&dyn Storage) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let site = match self.cluster {
-            ClusterAccess::Known(site) => site,
-            ClusterAccess::OnDemand(request) => {
-                &Site::any(request, self.beside.like.as_ref(), self.process).await?
-            }
-        };
-        let helper = site.store(claim, access == Access::Write);
-        site.beside(helper, self.beside, |pod| async {
-            let store = Store::new(&site.api, pod).map_err(|why| failed(&why))?;
+        let api = self.api().await?;
+        let helpers = self.claim_helpers(claim, access == Access::Write).await?;
+        let working = |pod| async {
+            let store = Store::new(api, pod).map_err(|why| failed(&why))?;
             work(&store.of_claim(claim)).await
-        })
-        .await
+        };
+        with_helper_pod(api, self.process, &helpers, self.beside.timeout, working).await
+    }
+
+    /// Helpers that can mount a PVC, the best first.
+    async fn claim_helpers(&self, claim: &str, writes: bool) -> Result<Vec<Helper>, Failure> {
+        let api = self.api().await?;
+        let helper = match &self.cluster {
+            ClusterAccess::Known(site) => site.store(claim, writes),
+            ClusterAccess::OnDemand(..) => match (self.any_cluster().await?, &self.beside.image) {
+                (Some(target), _) => {
+                    let site = Site::of(api.clone(), target, self.process).await?;
+                    site.store(claim, writes)
+                }
+                (None, Some(image)) => {
+                    let mark = helper_mark(self.process);
+                    return Ok(standalone_stores(&mark, image, claim, writes).into());
+                }
+                (None, None) => {
+                    let namespace = api.namespace();
+                    let message = format!(
+                        "namespace {namespace} has no cluster whose image a helper pod could use"
+                    );
+                    return Err(Failure::new(Kind::NotFound, message)
+                        .hint("add --image mariadb:lts, or another image with a shell"));
+                }
+            },
+        };
+        let unmade = |why| Failure::new(Kind::Other, format!("no helper pod can be made: {why}"));
+        Ok(vec![helper.map_err(unmade)?])
+    }
+
+    /// Any cluster will do for a helper that only handles files.
+    async fn any_cluster(&self) -> Result<Option<Target>, Failure> {
+        let (api, like) = (self.api().await?, self.beside.like.as_ref());
+        if like.is_some() {
+            return changed_target(api, like, false, self.process.terminal)
+                .await
+                .map(Some);
+        }
+        let sets = list_stateful_sets(api, Scope::Namespace(api.namespace()), None).await?;
+        Ok(sets.into_iter().next().map(|set| Target {
+            namespace: set.namespace,
+            name: set.name,
+        }))
+    }
+
+    async fn api(&self) -> Result<&Api, Failure> {
+        match &self.cluster {
+            ClusterAccess::Known(site) => Ok(&site.api),
+            ClusterAccess::OnDemand(request, api) => {
+                let connecting = || Box::pin(connect_to(request, self.process));
+                api.get_or_try_init(connecting).await
+            }
+        }
     }
 
     async fn until_ended<T>(
@@ -197,6 +291,14 @@ impl<'a> Storages<'a> {
     ) -> Result<T, Failure> {
         let limited = limited(self.beside.timeout, "nothing was made", Box::pin(work));
         until_interrupted(self.process.signals, limited).await
+    }
+}
+
+/// The object of mariadb-operator that a path means if there is no such local file.
+fn operator_object(place: &Place) -> Option<OperatorObject> {
+    match place {
+        Place::Local(path) if !path.exists() => OperatorObject::parse(path.to_str()?),
+        _ => None,
     }
 }
 

@@ -17,6 +17,7 @@ use crate::output::backup::{BackupList, Restored, StoredBackup};
 use crate::output::transfer::ExpectedSize;
 use crate::process::{Process, run_async};
 
+use super::foreign_dump;
 use super::near::{Near, useless};
 use super::site::{Site, failed};
 use super::storages::{Access, Storages, file_path};
@@ -29,9 +30,14 @@ pub fn list(request: &Request, args: &List, process: &Process, printer: &mut Pri
         .clone()
         .unwrap_or_else(|| Place::Local(".".into()));
     let storages = Storages::new(request, &args.beside, process);
-    let listing = async |storage: &dyn Storage| Ok(storage.list_backups(&folder.path()).await?);
-    match run_async(false, storages.open(&folder, Access::Read, listing)) {
-        Ok(files) => printer.show(&BackupList::stored(&folder, files, now)),
+    let listing = async {
+        let folder = storages.resolve_folder(&folder).await?;
+        let list = async |storage: &dyn Storage| Ok(storage.list_backups(&folder.path()).await?);
+        let files = storages.open(&folder, Access::Read, list).await?;
+        Ok(BackupList::stored(&folder, files, now))
+    };
+    match run_async(false, listing) {
+        Ok(list) => printer.show(&list),
         Err(failure) => printer.fail(&failure),
     }
 }
@@ -56,7 +62,8 @@ async fn compared(
     process: &Process,
     printer: &mut Printer,
 ) -> Result<StoredBackup, Failure> {
-    let place = &args.file;
+    let storages = Storages::new(request, &args.beside, process);
+    let place = &storages.resolve(&args.file).await?;
     let unknown = || {
         Failure::new(
             Kind::Unobserved,
@@ -68,20 +75,17 @@ async fn compared(
         return Err(unknown());
     }
     let path = file_path(place)?;
-    let comparing = async |storage: &dyn Storage| {
-        let expected = ExpectedSize::About(storage.get(&path).await?.size_bytes);
-        Ok(storage
-            .verify(&path, &mut printer.transfer(expected))
-            .await?)
+    let checking = async |storage: &dyn Storage| {
+        let file = storage.get(&path).await?;
+        let mut progress = printer.transfer(ExpectedSize::About(file.size_bytes));
+        let backup = storage.verify(&path, &mut progress).await?;
+        let is_complete = backup.dump.sha256.is_some()
+            || backup.method == Method::Logical
+                && foreign_dump::read_to_end(storage, place, &file, progress).await?;
+        Ok(is_complete.then(|| StoredBackup::new(place, &backup)))
     };
-    let storages = Storages::new(request, &args.beside, process);
-    let backup = storages.open(place, Access::Read, comparing).await?;
-    backup
-        .dump
-        .sha256
-        .as_ref()
-        .map(|_| StoredBackup::new(place, &backup))
-        .ok_or_else(unknown)
+    let checked = storages.open(place, Access::Read, checking).await?;
+    checked.ok_or_else(unknown)
 }
 
 async fn restored(

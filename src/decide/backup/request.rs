@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use crate::model::backup::Method;
+use crate::model::backup::format::FileFormat;
 use crate::model::backup::place::{Destination, Place};
 
 pub struct BackupRequest<'a> {
@@ -70,7 +71,8 @@ impl BackupRequest<'_> {
 /// The place of a new backup. Unless `given` names a file, its name is made of cluster and time.
 #[must_use]
 pub fn choose_place(given: Option<Place>, method: Method, cluster: &str, now: Timestamp) -> Place {
-    let name = format!("{cluster}-{}", now.strftime("%Y%m%dT%H%M%SZ"));
+    let extension = FileFormat::default_extension(method);
+    let name = format!("{cluster}-{}{extension}", now.strftime("%Y%m%dT%H%M%SZ"));
     match given {
         Some(place) if !place.is_folder() => place,
         _ if method == Method::Snapshot => Place::Snapshot(name.to_lowercase()),

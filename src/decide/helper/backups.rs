@@ -106,7 +106,7 @@ impl Template<'_> {
             HelperKind::Store,
             pod,
             datadir,
-            &json!(["sh", "-c", STAND, "stand", BACKUPS]),
+            &standing_command(),
         )?;
         let (volume, mount) = mounted(claim, true);
         for (path, more) in [("/volumes", volume), ("/containers/0/volumeMounts", mount)] {
@@ -201,7 +201,7 @@ impl Template<'_> {
     ) -> Result<Helper, String> {
         let database = self.database()?;
         let image = image.map_or_else(|| self.image(database, None), str::to_owned);
-        let command = json!(["sh", "-c", STAND, "stand", BACKUPS]);
+        let command = standing_command();
         let container = small(
             database,
             &image,
@@ -219,8 +219,13 @@ impl Template<'_> {
     }
 }
 
+/// The command of a helper that waits for commands by exec.
+pub(super) fn standing_command() -> Value {
+    json!(["sh", "-c", STAND, "stand", BACKUPS])
+}
+
 /// The volume of a PVC with backups, and its mount.
-fn mounted(claim: &str, writes: bool) -> (Value, Value) {
+pub(super) fn mounted(claim: &str, writes: bool) -> (Value, Value) {
     let volume = json!({"name": "kubectl-mariadb-backups", "persistentVolumeClaim": {"claimName": claim, "readOnly": !writes}});
     (
         volume,

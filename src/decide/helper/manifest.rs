@@ -43,6 +43,25 @@ const RESET: &str = include_str!("reset.sh");
 const TRY: &str = "[ -z \"$1\" ] || [ -e \"$1\" ] || echo \"kubectl-mariadb: missing: $1\"; for server in mariadbd mysqld /usr/sbin/mariadbd /opt/bitnami/mariadb/sbin/mariadbd /opt/bitnami/mariadb/sbin/mysqld; do \
                    command -v \"$server\" >/dev/null 2>&1 && exec \"$server\" --no-defaults --version; done; echo 'no server program is in the usual places'";
 
+/// The Job of a helper, with the `spec` of its pod.
+pub(super) fn helper_job(name: &str, kind: HelperKind, spec: &Value) -> Value {
+    let labels =
+        json!({HELPER_LABEL: kind.name(), "app.kubernetes.io/managed-by": "kubectl-mariadb"});
+    let metadata = without_sidecars(labels, json!({}));
+    let (labels, annotations) = (&metadata["labels"], &metadata["annotations"]);
+    json!({
+        "apiVersion": "batch/v1", "kind": "Job",
+        "metadata": {"name": name, "labels": labels, "annotations": annotations},
+        "spec": {
+            "parallelism": 1, "completions": 1, "backoffLimit": 0,
+            // Also for a pod that is never scheduled: the deadline of the pod itself begins only on a node.
+            "activeDeadlineSeconds": kind.lifetime().as_secs(),
+            "ttlSecondsAfterFinished": KEPT_SECONDS,
+            "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": spec},
+        },
+    })
+}
+
 /// `spec.template` of the StatefulSet, and the StatefulSet itself.
 #[derive(Clone, Copy, Debug)]
 pub struct Template<'a> {
@@ -378,27 +397,17 @@ impl Template<'_> {
             add_temporary_folder(&mut spec);
         }
 
-        let labels = json!({
-            HELPER_LABEL: kind.name(),
-            SET_LABEL: shortened(&self.set.name),
-            "app.kubernetes.io/managed-by": "kubectl-mariadb",
-        });
-        let annotations = json!({"kubectl-mariadb/stateful-set": self.set.name});
-        let metadata = without_sidecars(labels, annotations);
-        let (labels, annotations) = (&metadata["labels"], &metadata["annotations"]);
+        let mut job = helper_job(name, kind, &spec);
+        for metadata in ["/metadata", "/spec/template/metadata"] {
+            if let Some(metadata) = job.pointer_mut(metadata) {
+                metadata["labels"][SET_LABEL] = json!(shortened(&self.set.name));
+                metadata["annotations"]["kubectl-mariadb/stateful-set"] = json!(self.set.name);
+            }
+        }
         // Not as controller: then it would be a member. The garbage collector deletes it with the StatefulSet.
         let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": self.set.name, "uid": self.set.uid});
-        json!({
-            "apiVersion": "batch/v1", "kind": "Job",
-            "metadata": {"name": name, "labels": labels, "annotations": annotations, "ownerReferences": [owner]},
-            "spec": {
-                "parallelism": 1, "completions": 1, "backoffLimit": 0,
-                // Also for a pod that is never scheduled: the deadline of the pod itself begins only on a node.
-                "activeDeadlineSeconds": kind.lifetime().as_secs(),
-                "ttlSecondsAfterFinished": KEPT_SECONDS,
-                "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": spec},
-            },
-        })
+        job["metadata"]["ownerReferences"] = json!([owner]);
+        job
     }
 
     /// The fields of the pod template that a helper keeps: where it may run, and as which user. No affinity between pods, no probes.

@@ -8,6 +8,7 @@ mod manifest;
 mod plan;
 mod refusal;
 mod seeder;
+mod standalone;
 pub mod switch;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ pub use backups::{BACKUPS, DRILL, DrillVolume, claim_like, claim_size};
 pub use manifest::{CONTAINER, HELPER_LABEL, SET_LABEL, Template, selector, without_sidecars};
 pub use plan::{HelperPlan, inspections, inspections_of, recoveries, taken, unread};
 pub use seeder::{Renewal, finished};
+pub use standalone::standalone_stores;
 pub use trial::TrialResult;
 
 use refusal::refusal_in;

@@ -1,6 +1,7 @@
 //! Backups: where they are stored, and the description beside each.
 
 pub mod catalog;
+pub mod format;
 pub mod place;
 
 use std::fmt::Display;
@@ -236,35 +237,9 @@ impl Stored {
             backup: None,
         }
     }
-
-    /// Its description, or else what its name shows: mariadb-operator and most scripts write `….sql[.gz]` and `….xb[.gz]`.
-    ///
-    /// # Errors
-    /// It is no backup, or an incomplete one; as one sentence.
-    pub fn described(self) -> Result<Backup, String> {
-        let Self {
-            name,
-            size_bytes,
-            modified,
-            backup,
-            is_cut,
-        } = self;
-        if let Some(backup) = backup {
-            return Ok(backup);
-        }
-        if is_cut {
-            return Err(format!(
-                "{name} is incomplete: the program that wrote it did not finish"
-            ));
-        }
-        let method = method_by_name(&name).ok_or_else(|| {
-            format!("{name} has no readable description {name}.json, and its name is not that of a dump (.sql) or a physical backup (.xb)")
-        })?;
-        Ok(Backup::foreign(method, modified, size_bytes))
-    }
 }
 
-/// How a file was made, by its extensions.
+/// How a file was probably made, by its extensions. Only listings use that.
 #[must_use]
 pub fn method_by_name(name: &str) -> Option<Method> {
     name.rsplit('/')
@@ -447,36 +422,6 @@ mod tests {
         );
         let again: Backup = serde_json::from_str(&serde_json::to_string(&backup).unwrap()).unwrap();
         assert_eq!(again, backup);
-    }
-
-    #[test]
-    fn files_of_other_programs_are_known_by_their_names() {
-        let method = |name: &str, size| {
-            Stored::new(name.to_owned(), size, Timestamp::UNIX_EPOCH)
-                .described()
-                .map(|it| it.method)
-                .ok()
-        };
-        assert_eq!(
-            method("backup.2026-12-24T03:00:00Z.sql.gz", 9),
-            Some(Method::Logical)
-        );
-        assert_eq!(
-            method("backup.2026-12-24T03:00:00Z.gzip.sql", 9),
-            Some(Method::Logical)
-        );
-        assert_eq!(
-            method("a.sql/physicalbackup-20261224030000.xb", 9),
-            Some(Method::Physical)
-        );
-        for (name, size) in [
-            ("db.sql", 0),
-            ("db.sql.part", 9),
-            ("sql", 9),
-            ("0-backup-target.txt", 9),
-        ] {
-            assert_eq!(method(name, size), None, "{name}");
-        }
     }
 
     #[test]

@@ -3,9 +3,11 @@
 use std::borrow::Cow;
 use std::ffi::OsString;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::model::operator::BackupKind;
+
+use super::format::FileFormat;
 
 /// A file or a folder on this machine, on a PVC or in a bucket; or a VolumeSnapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +36,15 @@ pub struct OnClaim {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bucket {
     pub provider: Provider,
+    pub name: String,
+    /// The object that has its address and credentials. `None`: they are those of the user.
+    pub configured_by: Option<OperatorObject>,
+}
+
+/// `backup/NAME` or `physicalbackup/NAME`: an object of mariadb-operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OperatorObject {
+    pub kind: BackupKind,
     pub name: String,
 }
 
@@ -67,8 +78,6 @@ pub enum PlaceError {
          extensions .json and .part are reserved"
     )]
     ClaimPath(String),
-    #[error("`{name}` is not a valid name of an object; a local file in such a folder is ./{text}")]
-    ObjectName { name: String, text: String },
 }
 
 impl Provider {
@@ -84,22 +93,38 @@ impl Provider {
     }
 }
 
+impl OperatorObject {
+    /// The object that a relative path can also mean. A name with the extension of a backup is
+    /// that of a file, unless the kind has its API group, as in `backup.k8s.mariadb.com/NAME`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (resource, name) = text.split_once('/')?;
+        let short = resource.strip_suffix(".k8s.mariadb.com");
+        let kind = match short.unwrap_or(resource) {
+            "backup" => BackupKind::Logical,
+            "physicalbackup" => BackupKind::Physical,
+            _ => return None,
+        };
+        let is_file =
+            FileFormat::of_name(name) != Ok(FileFormat::AnyCompression) || name.ends_with(".dump");
+        (is_object_name(name) && (short.is_some() || !is_file)).then(|| Self {
+            kind,
+            name: name.to_owned(),
+        })
+    }
+}
+
 impl Destination {
+    /// A local folder `backup` or `physicalbackup` comes before an object of mariadb-operator.
+    ///
     /// # Errors
     /// As [`Place::parse`].
-    pub fn parse(text: OsString) -> Result<Self, PlaceError> {
-        let (kind, name) = match text.to_str().and_then(|text| text.split_once('/')) {
-            Some(("backup", name)) => (BackupKind::Logical, name),
-            Some(("physicalbackup", name)) => (BackupKind::Physical, name),
-            _ => return Place::parse(text).map(Self::Place),
-        };
-        if !is_object_name(name) {
-            return Err(PlaceError::ObjectName {
-                name: name.to_owned(),
-                text: text.to_string_lossy().into_owned(),
-            });
+    pub fn parse(text: OsString, is_folder: impl Fn(&Path) -> bool) -> Result<Self, PlaceError> {
+        let object = text.to_str().and_then(OperatorObject::parse);
+        match object.filter(|_| !Path::new(&text).parent().is_some_and(is_folder)) {
+            Some(OperatorObject { kind, name }) => Ok(Self::Object(kind, name)),
+            None => Place::parse(text).map(Self::Place),
         }
-        Ok(Self::Object(kind, name.to_owned()))
     }
 }
 
@@ -133,7 +158,11 @@ impl Place {
         }
         let name = name.to_owned();
         Ok(Self::Bucket {
-            bucket: Bucket { provider, name },
+            bucket: Bucket {
+                provider,
+                name,
+                configured_by: None,
+            },
             key: key.to_owned(),
         })
     }
@@ -176,11 +205,17 @@ impl Place {
         }
     }
 
+    /// `-`: stdin or stdout.
+    #[must_use]
+    pub fn is_stream(&self) -> bool {
+        matches!(self, Self::Local(path) if path.as_os_str() == "-")
+    }
+
     /// Whether its text shows that it is no single backup.
     #[must_use]
     pub fn is_folder(&self) -> bool {
         let path = self.path();
-        path.is_empty() || path.ends_with('/')
+        path.is_empty() || path.ends_with(['/', std::path::MAIN_SEPARATOR])
     }
 
     /// The last part of its path, as a name that every file system accepts.
@@ -231,6 +266,12 @@ impl fmt::Display for Place {
     }
 }
 
+impl fmt::Display for OperatorObject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.kind.name().to_lowercase(), self.name)
+    }
+}
+
 impl fmt::Display for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}://{}", self.provider.scheme(), self.name)
@@ -255,19 +296,24 @@ mod tests {
     }
 
     #[test]
-    fn an_object_of_the_operator_is_no_path() {
-        let parse = |text: &str| Destination::parse(text.into());
-        assert_eq!(
-            parse("physicalbackup/nightly"),
-            Ok(Destination::Object(
-                BackupKind::Physical,
-                "nightly".to_owned()
-            ))
-        );
-        assert_eq!(
-            parse("./backup/db"),
-            Ok(Destination::Place(Place::Local("./backup/db".into())))
-        );
+    fn a_folder_or_the_name_of_a_file_comes_before_an_object_of_the_operator() {
+        let is_object = |text: &str, has_folder: bool| {
+            let is_folder = |folder: &Path| has_folder && folder == Path::new("backup");
+            let parsed = Destination::parse(text.into(), is_folder).unwrap();
+            matches!(parsed, Destination::Object(..))
+        };
+        assert!(is_object("backup/nightly", false) && is_object("physicalbackup/v1.2", true));
+        assert!(is_object("backup.k8s.mariadb.com/nightly", true));
+        assert!(!is_object("backup/nightly", true));
+        for file in [
+            "backup/db.sql",
+            "backup/db.sql.gz",
+            "backup/",
+            "backup/a/b",
+            "./backup/db",
+        ] {
+            assert!(!is_object(file, false), "{file}");
+        }
     }
 
     #[test]

@@ -83,6 +83,11 @@ impl Shared {
             exec.stdout(text).await;
             return exec.exit(0).await;
         }
+        if script.last().is_some_and(|line| line == "find_zstd") {
+            let found = "kubectl-mariadb: zstd /usr/bin/zstd\nkubectl-mariadb: done\n";
+            exec.stdout(found).await;
+            return exec.exit(0).await;
+        }
         if super::relay::is_probe(&script) {
             return self.answer_probe(exec).await;
         }

@@ -56,6 +56,10 @@ impl StorageError {
             Self::Unreachable(cause) if cause.contains("UnknownIssuer") => {
                 Some("for a private CA, set SSL_CERT_FILE to a PEM file with its certificate")
             }
+            Self::Unreachable(cause) if cause.contains("lookup") => Some(
+                "for a store inside Kubernetes, run `kubectl port-forward` for its port, and set \
+                 KUBECTL_MARIADB_STORE_IP=127.0.0.1",
+            ),
             Self::Rejected(message) if message.to_lowercase().contains("checksum") => Some(
                 "for a store without checksums, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required",
             ),

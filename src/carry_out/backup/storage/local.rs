@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use jiff::Timestamp;
 
 use crate::carry_out::backup::foreign::{folder_size, is_backup_folder, method_by_content};
-use crate::model::backup::{Backup, Stored, method_by_name, readable};
+use crate::model::backup::{Method, Stored, method_by_name, readable};
 
 use super::{
     Checksum, Counted, FileWriter, Hasher, Storage, StorageError, description_path,
@@ -61,19 +61,8 @@ impl Storage for LocalStorage {
         Ok(Some(Stored { backup, ..file }))
     }
 
-    async fn describe(&self, path: &str) -> Result<Backup, StorageError> {
-        let file = self.get(path).await?;
-        if file.backup.is_some() || file.is_cut {
-            return file.described().map_err(StorageError::Unusable);
-        }
-
-        let method = method_by_content(Path::new(path)).map_err(read_error(path))?;
-        let method = method.ok_or_else(|| {
-            StorageError::Unusable(format!(
-                "{path} is neither a dump in SQL nor a backup of mariadb-backup"
-            ))
-        })?;
-        Ok(Backup::foreign(method, file.modified, file.size_bytes))
+    async fn recognise(&self, path: &str) -> Result<Option<Method>, StorageError> {
+        method_by_content(Path::new(path)).map_err(read_error(path))
     }
 
     async fn read(&self, path: &str, sink: &mut dyn Write) -> Result<Checksum, StorageError> {

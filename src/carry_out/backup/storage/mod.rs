@@ -7,7 +7,10 @@ pub mod claim;
 mod error;
 pub mod local;
 pub mod object;
+pub mod operator;
+mod recognise;
 pub mod snapshot;
+pub mod stream;
 
 use std::io::{self, Write};
 
@@ -15,7 +18,7 @@ use async_trait::async_trait;
 use sha2::{Digest as _, Sha256};
 
 use crate::api::transfer::hex;
-use crate::model::backup::{Backup, Stored, readable};
+use crate::model::backup::{Backup, Method, Stored, readable};
 
 pub use error::StorageError;
 
@@ -84,12 +87,30 @@ pub trait Storage {
         None
     }
 
-    /// The description of a backup, or else what can be told without one.
+    /// The description of a backup, or else what its first bytes tell.
     async fn describe(&self, path: &str) -> Result<Backup, StorageError> {
-        self.get(path)
-            .await?
-            .described()
-            .map_err(StorageError::Unusable)
+        let file = self.get(path).await?;
+        if let Some(backup) = file.backup {
+            return Ok(backup);
+        }
+        if file.is_cut {
+            return Err(StorageError::Unusable(format!(
+                "{} is incomplete: the program that wrote it did not finish",
+                self.display(path)
+            )));
+        }
+        let method = self.recognise(path).await?.ok_or_else(|| {
+            let name = self.display(path);
+            StorageError::Unusable(format!(
+                "{name} is neither a dump in SQL nor a backup of mariadb-backup"
+            ))
+        })?;
+        Ok(Backup::foreign(method, file.modified, file.size_bytes))
+    }
+
+    /// How a file was made, by its content. `None`: it is no backup.
+    async fn recognise(&self, path: &str) -> Result<Option<Method>, StorageError> {
+        recognise::method_of(self, path).await
     }
 
     /// Like [`Self::find`], for a file that must exist.

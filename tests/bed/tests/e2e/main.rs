@@ -18,6 +18,7 @@ mod dumps;
 mod exactness;
 mod failover;
 mod folders;
+mod formats;
 mod grastate;
 mod groups;
 mod mixes;

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::fs;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use object_store::{BackoffConfig, ClientOptions, RetryConfig};
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Certificate, Proxy, Url};
 
 use crate::api::proxy;
@@ -18,6 +20,8 @@ use crate::carry_out::backup::storage::StorageError;
 use super::Environment;
 use super::environment::unreadable_file;
 
+/// The address that is used for the host name of the store, as for `kubectl port-forward`.
+const ADDRESS_VARIABLE: &str = "KUBECTL_MARIADB_STORE_IP";
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 /// It includes the upload of one part.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(300);
@@ -62,6 +66,11 @@ impl Transport {
         }
 
         let variables = environment.variables.clone();
+        for any_store in ["http://store", "https://store"].map(http::Uri::from_static) {
+            proxy::choose(&any_store, None, &variables).map_err(|failure| {
+                StorageError::settings(failure.message, "correct the variable, or unset it")
+            })?;
+        }
         let proxy = Proxy::custom(move |url: &Url| {
             // Metadata addresses exist only on this machine's own link.
             if url.host_str().is_some_and(is_metadata_host) {
@@ -70,7 +79,11 @@ impl Transport {
             let proxy = proxy::choose(&url.as_str().parse().ok()?, None, &variables).ok()??;
             Some(proxy.to_string().replacen("socks5://", "socks5h://", 1))
         });
-        let client = reqwest::Client::builder()
+        let mut builder = reqwest::Client::builder();
+        if let Some(address) = environment.get(ADDRESS_VARIABLE) {
+            builder = builder.dns_resolver(FixedAddress::parse(address)?);
+        }
+        let client = builder
             .user_agent(concat!("kubectl-mariadb/", env!("CARGO_PKG_VERSION")))
             .proxy(proxy)
             .tls_certs_merge(certificates)
@@ -99,6 +112,27 @@ impl HttpService for Transport {
                 error
             }
         })
+    }
+}
+
+struct FixedAddress(IpAddr);
+
+impl FixedAddress {
+    fn parse(text: &str) -> Result<Self, StorageError> {
+        text.parse().map(Self).map_err(|_| {
+            StorageError::settings(
+                format!("{ADDRESS_VARIABLE} is no IP address: {text}"),
+                "write it without a port, such as 127.0.0.1",
+            )
+        })
+    }
+}
+
+impl Resolve for FixedAddress {
+    fn resolve(&self, _name: Name) -> Resolving {
+        // The port 0 is replaced by that of the URL.
+        let addresses: Addrs = Box::new(std::iter::once(SocketAddr::new(self.0, 0)));
+        Box::pin(async { Ok(addresses) })
     }
 }
 

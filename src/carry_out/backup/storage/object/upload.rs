@@ -14,14 +14,14 @@ use crate::carry_out::backup::storage::{FileWriter, StorageError};
 use super::BucketStorage;
 
 const MIB: u64 = 1 << 20;
-const SMALLEST_PART: u64 = 16 * MIB;
+const SMALLEST_PART: u64 = 8 * MIB;
 /// The limit of Azure. That of S3 is 5 GiB.
 const LARGEST_PART: u64 = 4000 * MIB;
 /// S3 accepts 10,000 parts. The last thousand are a reserve for an estimate that was far too low.
 const EQUAL_PARTS: u64 = 9000;
 const RESERVE_FACTOR: u64 = 16;
 /// The size of the parts that are being sent, unless a single one is larger.
-const SENDING_BYTES: u64 = 48 * MIB;
+const SENDING_BYTES: u64 = 24 * MIB;
 
 /// The size of the part with this index. Cloudflare R2 requires equal parts, so they are chosen to
 /// hold twice the expected size.
@@ -158,13 +158,13 @@ mod tests {
             assert_eq!(size, part_size(expected, EQUAL_PARTS - 1));
             assert!(size * EQUAL_PARTS >= 2 * expected, "{gib} GiB");
         }
-        assert_eq!(part_size(10 << 30, 0), 16 * MIB);
+        assert_eq!(part_size(10 << 30, 0), 8 * MIB);
     }
 
     #[test]
     fn a_wrong_estimate_does_not_end_the_upload_early() {
         let capacity: u64 = (0..10_000).map(|index| part_size(0, index)).sum();
-        assert!(capacity > 350 << 30);
+        assert!(capacity > 190 << 30);
         assert_eq!(part_size(u64::MAX / 4, 9999), LARGEST_PART);
     }
 }

@@ -9,6 +9,7 @@ use crate::disturbed;
 use crate::documents;
 use crate::exactness;
 use crate::failover;
+use crate::formats;
 use crate::grastate;
 use crate::groups::Group;
 use crate::operations;
@@ -45,11 +46,14 @@ pub(super) fn groups(one: Version, other: Version) -> Vec<Group> {
     ));
     groups.push(group(
         Shape::new(Kind::Single, other),
-        &[(
-            "exactness::floats_and_accounts",
-            KEEPS,
-            exactness::floats_and_accounts,
-        )],
+        &[
+            (
+                "exactness::floats_and_accounts",
+                KEEPS,
+                exactness::floats_and_accounts,
+            ),
+            ("formats::by_name", KEEPS, formats::by_name),
+        ],
     ));
     groups.extend([
         group(
