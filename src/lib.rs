@@ -91,7 +91,12 @@ fn answer(request: &Request, process: &mut Process, printer: &mut Printer) -> Ex
         Verb::Pvc(Pvc {
             verb: PvcVerb::Expand(args),
         }) => commands::operation::expand(request, args, process, printer),
-        Verb::Restore(args) => commands::operation::restore(request, args, process, printer),
+        Verb::Restore(args) => {
+            match commands::backup::resolve_restore_source(request, args, process) {
+                Ok(args) => commands::operation::restore(request, &args, process, printer),
+                Err(failure) => printer.fail(&failure),
+            }
+        }
         Verb::Backup(BackupArgs {
             verb: BackupVerb::Create(args),
         }) => commands::backup::create(request, args, process, printer),
