@@ -3,6 +3,7 @@
 mod support;
 
 mod backup;
+mod backup_prune;
 mod backup_schedule;
 mod backup_storage;
 mod complete;

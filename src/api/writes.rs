@@ -32,6 +32,8 @@ pub enum Resource {
     MariaDbs(ApiGroup),
     /// `Backup` and `PhysicalBackup` objects of mariadb-operator.
     Backups(ApiGroup, BackupKind),
+    /// `Restore` objects of mariadb-operator.
+    Restores(ApiGroup),
 }
 
 impl Resource {
@@ -51,6 +53,7 @@ impl Resource {
             Self::Services => ("/api/v1", "services"),
             Self::VolumeSnapshots => ("/apis/snapshot.storage.k8s.io/v1", "volumesnapshots"),
             Self::MariaDbs(group) => (served(group), "mariadbs"),
+            Self::Restores(group) => (served(group), "restores"),
             Self::Backups(group, kind) => (served(group), kind.resource()),
         };
         ApiRequest {

@@ -240,6 +240,8 @@ pub enum RestoreMethod {
     Logical,
     /// Replace the files of all servers by a physical backup or a snapshot
     Physical,
+    /// Have mariadb-operator load the newest dump of backup/NAME, with a Restore object
+    Operator,
 }
 
 /// Replace a primary that does not run any more

@@ -18,6 +18,7 @@ pub mod gitops;
 pub mod grastate;
 pub mod gtid;
 pub mod gvwstate;
+pub mod job;
 pub mod kubernetes;
 pub mod log_event;
 pub mod log_summary;

@@ -4,6 +4,7 @@ pub mod activity;
 pub mod comparison;
 mod datadirs;
 pub mod probe;
+pub mod restores;
 pub mod storage;
 pub mod watch;
 

@@ -5,14 +5,16 @@ use serde::Serialize;
 
 use super::Screen;
 use super::age::age;
+use super::operator_restore::{RestoreStatus, show_restores};
 use super::status::LastBackupStatus;
 use super::style::Label;
 use super::styled::{Column, Span, Styled};
 use crate::decide::backup::logs::Window;
+use crate::decide::backup::operator_restore::RestoreRun;
 use crate::decide::schedules::{Schedule, ScheduleState};
 use crate::failure::Exit;
 use crate::model::backup::Backup;
-use crate::model::fact::Fact;
+use crate::model::fact::{Fact, Why};
 use crate::model::schedule::BackupCronJob;
 use crate::model::snapshot::Snapshot;
 
@@ -31,6 +33,9 @@ pub struct BackupSummary {
     /// Of the backup of `--from`, or of the last one of `backup create`.
     pub window: Option<RestoreWindow>,
     pub schedules: Vec<ScheduleStatus>,
+    /// The `Restore` objects of mariadb-operator, the newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub restores: Vec<RestoreStatus>,
     /// What could not be read, and why.
     pub unread: Vec<String>,
 }
@@ -157,6 +162,7 @@ impl BackupSummary {
             last_backup: None,
             window: Some(window),
             schedules: Vec::new(),
+            restores: Vec::new(),
             unread: Vec::new(),
         }
     }
@@ -213,12 +219,24 @@ impl BackupSummary {
             cluster_exists: true,
             last_backup: seen.last_backup().map(Into::into),
             window,
+            restores: Vec::new(),
             schedules: schedules.map(Into::into).collect(),
             unread: unread
                 .into_iter()
                 .filter_map(|(what, why)| Some(format!("{what}: {}", why?)))
                 .collect(),
         }
+    }
+
+    #[must_use]
+    pub fn with_restores(mut self, restores: Result<Vec<RestoreRun>, Why>) -> Self {
+        match restores {
+            Ok(runs) => self.restores = runs.into_iter().map(Into::into).collect(),
+            // They say nothing about backups, and roles written for earlier releases lack them.
+            Err(Why::Forbidden(_)) => {}
+            Err(why) => self.unread.push(format!("Restore objects: {why}")),
+        }
+        self
     }
 
     /// When the newest backup was made, and where it is or what has made it.
@@ -324,6 +342,7 @@ impl Screen for BackupSummary {
         } else {
             self.show_schedules(out);
         }
+        show_restores(&self.restores, self.taken, out);
         for unread in &self.unread {
             out.hanging(
                 Vec::new(),

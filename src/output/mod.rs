@@ -17,6 +17,7 @@ pub mod grastate;
 pub mod live;
 mod log;
 pub mod operation;
+pub mod operator_restore;
 pub mod progress;
 pub mod prompt;
 #[cfg(test)]

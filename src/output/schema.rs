@@ -14,6 +14,7 @@ use super::errant::SavedTransactions;
 use super::explain::{Explanation, ExplanationList};
 use super::grastate::GrastateScreen;
 use super::operation::{Ended, JournalList, JournalStatus, Planned, Progress, Refused};
+use super::operator_restore::OperatorRestoreReport;
 use super::sql::document::{self, SqlResult, SqlRow};
 use super::sql::side::SqlComparison;
 use super::status::{Status, StatusList};
@@ -38,6 +39,10 @@ fn schema<T: JsonSchema>(kind: &str) -> Value {
 
 fn all() -> Vec<(&'static str, Value)> {
     vec![
+        (
+            OperatorRestoreReport::KIND,
+            schema::<OperatorRestoreReport>(OperatorRestoreReport::KIND),
+        ),
         (
             PrunedBackups::KIND,
             schema::<PrunedBackups>(PrunedBackups::KIND),

@@ -11,6 +11,7 @@ use crate::api::{Api, PodRef};
 use crate::decide::helper::variables::list;
 use crate::failure::{Failure, Kind};
 use crate::model::fact::Why;
+use crate::model::job::{JobEnd, is_owned_by};
 
 /// How long mariadb-operator may take to create a Job.
 pub(super) const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,20 +53,6 @@ impl From<JobError> for Failure {
         };
         Self::new(kind, error.to_string())
     }
-}
-
-/// The condition of this type, if it is true.
-fn true_condition<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
-    list(&object["status"]["conditions"])
-        .find(|condition| condition["type"] == name && condition["status"] == "True")
-}
-
-pub(super) fn has_ended(job: &Value) -> bool {
-    true_condition(job, "Complete").is_some() || true_condition(job, "Failed").is_some()
-}
-
-pub(super) fn is_owned_by(object: &Value, owner: &Value) -> bool {
-    list(&object["metadata"]["ownerReferences"]).any(|it| it["uid"] == owner["metadata"]["uid"])
 }
 
 /// A field of the metadata that the API server sets in every object.
@@ -139,7 +126,8 @@ impl Jobs<'_> {
         loop {
             let job = self.find(Resource::Jobs, name).await?;
             let job = job.ok_or_else(|| JobError::Deleted(format!("the Job {name}")))?;
-            if true_condition(&job, "Complete").is_some() {
+            let end = JobEnd::of(&job);
+            if end == Some(JobEnd::Succeeded) {
                 return Ok(());
             }
 
@@ -147,11 +135,10 @@ impl Jobs<'_> {
             let problem = self
                 .pod_problem(&job, began.elapsed() > PENDING_GRACE)
                 .await;
-            if let Some(failed) = true_condition(&job, "Failed") {
-                let of_job = failed["reason"].as_str().unwrap_or("no reason is given");
+            if let Some(JobEnd::Failed(of_job)) = end {
                 let reason = match problem.or(last_problem) {
                     Some(problem) => format!("{of_job}: {problem}"),
-                    None => of_job.to_owned(),
+                    None => of_job,
                 };
                 return Err(JobError::Failed {
                     job: name.to_owned(),
@@ -176,7 +163,7 @@ impl Jobs<'_> {
             .max_by_key(|pod| metadata(pod, "creationTimestamp"))
         else {
             let name = metadata(job, "name");
-            return (is_overdue && !has_ended(job))
+            return (is_overdue && JobEnd::of(job).is_none())
                 .then(|| format!("it has no pod, and `kubectl describe job {name}` shows why"));
         };
         let status = &pod["status"];

@@ -11,6 +11,7 @@ pub mod loader;
 pub mod logs;
 mod make;
 pub mod operated;
+pub mod operator_restore;
 mod order;
 pub mod reader;
 mod recompress;

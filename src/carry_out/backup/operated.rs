@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::job::{JobError, Jobs, START_TIMEOUT, has_ended, is_owned_by, metadata};
+use super::job::{JobError, Jobs, START_TIMEOUT, metadata};
 use crate::api::Api;
 use crate::api::objects::{Scope, list_backups};
 use crate::api::writes::{Denied, Resource, create, delete, merge, patch, read, read_labelled};
@@ -15,6 +15,7 @@ use crate::decide::schedules::on_demand::{
 };
 use crate::decide::schedules::{job_from_cron_job, manual_job_name};
 use crate::model::fact::Why;
+use crate::model::job::{JobEnd, is_owned_by};
 use crate::model::names::Target;
 use crate::model::operator::{ApiGroup, BackupKind};
 
@@ -173,7 +174,7 @@ impl OperatorRun<'_> {
     ) -> Result<String, JobError> {
         let earlier = self.jobs.owned_by(object).await?;
         for job in &earlier {
-            if !has_ended(job) {
+            if JobEnd::of(job).is_none() {
                 // It may have begun before the last commit, so another one follows.
                 let ended = self.jobs.await_success(metadata(job, "name"), report).await;
                 if let Err(JobError::Api(denied)) = ended {

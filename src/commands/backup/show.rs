@@ -6,6 +6,7 @@ use crate::cli::backup::{Beside, ShowArgs};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::snapshot::Snapshot;
 use crate::observe::cron_jobs::backup_cron_jobs;
+use crate::observe::restores::list_restores;
 use crate::output::Printer;
 use crate::output::backup_status::{BackupSummary, RestoreWindow};
 use crate::process::{Process, run_async, until_interrupted};
@@ -44,7 +45,8 @@ pub fn show(request: &Request, args: &ShowArgs, process: &Process, printer: &mut
         let seen = site.with_logs(request.pod_timeout).await?;
         let cron_jobs = backup_cron_jobs(&site.api, &seen).await;
         let window = find_window(&site, &seen, args, &beside, printer).await?;
-        Ok(BackupSummary::new(&seen, &cron_jobs, window))
+        let restores = list_restores(&site.api, &seen).await.map_err(Into::into);
+        Ok(BackupSummary::new(&seen, &cron_jobs, window).with_restores(restores))
     };
     match run_async(false, work) {
         Ok(summary) => printer.show(&summary),

@@ -3,6 +3,7 @@
 pub mod databases;
 pub mod dump_plan;
 pub mod logs;
+pub mod operator_restore;
 pub mod operator_source;
 pub mod prune;
 pub mod rehearsal;

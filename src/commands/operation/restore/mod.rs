@@ -9,7 +9,7 @@ use crate::cli::backup::Beside;
 use crate::cli::operation::Restore;
 use crate::cli::operation::RestoreMethod;
 use crate::cli::write::DryRun;
-use crate::commands::backup::{Near, Site};
+use crate::commands::backup::{Near, Site, restore_by_operator};
 use crate::decide::operation::intent::Intent;
 use crate::decide::operation::replace::ReplaceRequest;
 use crate::decide::operation::replace::files::RestorePoint;
@@ -29,6 +29,9 @@ pub fn restore(
     process: &mut Process,
     printer: &mut Printer,
 ) -> Exit {
+    if args.method == RestoreMethod::Operator {
+        return restore_by_operator(request, args, process, printer);
+    }
     if args.method == RestoreMethod::Physical {
         return match run_async(false, physical(request, args, process, printer)) {
             // A copy from a bucket is deleted after the operation.

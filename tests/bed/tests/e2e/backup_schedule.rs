@@ -1,6 +1,7 @@
 //! `backup schedule` on real servers.
 
 use anyhow::{Context, Result, ensure};
+use bed::testing::oracle;
 use bed::testing::reliability::Record;
 use bed::testing::run::{Ended, wait_until};
 use bed::testing::shape::Kind;
@@ -70,5 +71,64 @@ pub fn by_cron_job(stage: &Stage) -> Result<()> {
         did: "backed up another server, and then deleted the older backup".to_owned(),
         took: None,
         acknowledged: None,
+    })
+}
+
+/// On a cluster without any backup object: a first backup, a schedule, and two restores, after which
+/// nothing has piled up.
+pub fn by_the_operator(stage: &Stage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let written = writing(stage)?.0.stop()?.acknowledged;
+    let count = |kind: &str| {
+        Ok::<_, anyhow::Error>(
+            cluster
+                .kubectl(&["get", kind, "-o", "name"])?
+                .lines()
+                .count(),
+        )
+    };
+
+    run(stage, "backup create db --to backup/first --timeout 3m")?;
+    run(
+        stage,
+        &format!(
+            "backup schedule db --method physical --cron @monthly --to {CLAIM} --size 300Mi --keep 7d -y --timeout 3m"
+        ),
+    )?;
+    ensure!(
+        count("physicalbackups.k8s.mariadb.com")? == 1,
+        "a temporary copy is left"
+    );
+
+    for _ in 0..2 {
+        run(
+            stage,
+            "restore db --from backup/first --method operator -y --timeout 3m",
+        )?;
+    }
+    oracle::check(cluster, &written)?;
+    ensure!(
+        count("restores.k8s.mariadb.com")? == 1,
+        "an earlier Restore is left"
+    );
+    let shown = run(stage, "backup show db")?;
+    ensure!(
+        says(&shown, "succeeded") && says(&shown, "physicalbackup/db-backup 0 0 1 * * ok"),
+        "{}",
+        told(&shown)
+    );
+
+    run(stage, "backup schedule db --remove -y")?;
+    cluster.kubectl(&[
+        "delete",
+        "backups.k8s.mariadb.com,restores.k8s.mariadb.com",
+        "--all",
+    ])?;
+    cluster.kubectl(&["delete", CLAIM, "pvc/first", "--wait=false"])?;
+    stage.record(Record {
+        fault: "none: mariadb-operator has no backup object yet".to_owned(),
+        did: "created Backup, PhysicalBackup and Restore objects, and left no copies".to_owned(),
+        took: None,
+        acknowledged: Some(written.rows()),
     })
 }

@@ -476,6 +476,14 @@ fn backups(version: Version) -> Vec<Group> {
         .chain([cut])
         .chain(scheduled)
         .chain(super::restores::groups(version))
+        .chain([group(
+            Shape::operator(Kind::Replication, version),
+            &[(
+                "backup_schedule::by_the_operator",
+                SPOILS,
+                backup_schedule::by_the_operator,
+            )],
+        )])
         .chain(odd.map(|shape| group(shape, &[("contents::unusual", KEEPS, contents::unusual)])))
         .chain(asked.map(|shape| {
             group(
