@@ -9,6 +9,7 @@ use crate::api::pod_log::{LogPart, log_end};
 use crate::api::writes::{Denied, Resource, read, read_all, read_labelled};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::variables::list;
+use crate::decide::schedules::on_demand::MAX_OBJECT_NAME;
 use crate::failure::{Failure, Kind};
 use crate::model::fact::Why;
 use crate::model::job::{JobEnd, is_owned_by};
@@ -29,6 +30,10 @@ pub enum JobError {
     Deleted(String),
     #[error("mariadb-operator has not begun it within {} s: {}", START_TIMEOUT.as_secs(), .0)]
     NotStarted(String),
+    #[error(
+        "the name of a new object has at most {MAX_OBJECT_NAME} characters, because its Jobs get a time stamp"
+    )]
+    LongName,
     #[error("the snapshot failed: {0}")]
     Snapshot(String),
     #[error("{object} is for {owner}, and not for {cluster}")]
@@ -49,6 +54,7 @@ impl From<JobError> for Failure {
     fn from(error: JobError) -> Self {
         let kind = match error {
             JobError::Api(Denied::Forbidden(_)) => Kind::Forbidden,
+            JobError::LongName => Kind::Usage,
             _ => Kind::Other,
         };
         Self::new(kind, error.to_string())

@@ -10,8 +10,8 @@ use crate::api::Api;
 use crate::api::objects::{Scope, list_backups};
 use crate::api::writes::{Denied, Resource, create, delete, merge, patch, read, read_labelled};
 use crate::decide::schedules::on_demand::{
-    COPY_LABEL, COPY_SUCCESS_ANNOTATION, SNAPSHOT_OWNER_LABEL, Trigger, first_backup_object,
-    temporary_copy, trigger_for,
+    COPY_LABEL, COPY_SUCCESS_ANNOTATION, MAX_OBJECT_NAME, SNAPSHOT_OWNER_LABEL, Trigger,
+    first_backup_object, temporary_copy, trigger_for,
 };
 use crate::decide::schedules::{job_from_cron_job, manual_job_name};
 use crate::model::fact::Why;
@@ -52,6 +52,7 @@ impl Description<'_> {
         };
         match run.jobs.find(run.resource, self.name).await? {
             Some(object) => run.repeat(&object, &mut report_progress).await,
+            None if self.name.len() > MAX_OBJECT_NAME => Err(JobError::LongName),
             None => run.create_object(&mut report_progress).await.map(Some),
         }
     }

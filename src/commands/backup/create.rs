@@ -173,7 +173,7 @@ fn operated(
         let making = async {
             let told = |text: &str| printer.progress(text);
             let ran = object.run(&stamp, process.pace.check, told).await;
-            ran.map_err(|why| Failure::new(Kind::Other, format!("the backup failed: {why}")))
+            ran.map_err(Failure::from)
         };
         let job = ended(process, args.timeout, Box::pin(making)).await?;
         Ok(RanBackup::new(

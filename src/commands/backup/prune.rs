@@ -78,6 +78,11 @@ async fn plan_prune(
     printer: &mut Printer,
 ) -> Result<PrunePlan, Failure> {
     let files = storage.list(&args.folder.path()).await?;
+    if files.is_empty() {
+        // It fails for a mistyped folder, and for the name of a file.
+        storage.list_backups(&args.folder.path()).await?;
+    }
+
     let (mut verified, mut damaged) = (BTreeSet::new(), BTreeSet::new());
     loop {
         let plan = PrunePlan::new(&files, &damaged, args.keep, now);

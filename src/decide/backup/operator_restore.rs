@@ -23,7 +23,7 @@ pub enum OperatorRestoreError {
     #[error("{0} is not managed by mariadb-operator")]
     NoOperator(String),
     #[error(
-        "a Restore object loads a whole dump of a Backup object: write --from backup/NAME, without other flags that select"
+        "a Restore object loads only the whole newest dump of --from backup/NAME, and saves nothing"
     )]
     UnsupportedRequest,
     #[error("mariadb-operator selects a file by the time in its name, and {0} has none")]
@@ -41,7 +41,7 @@ impl From<OperatorRestoreError> for Failure {
         use OperatorRestoreError as E;
         let (kind, hint) = match error {
             E::NoOperator(_) | E::UnsupportedRequest | E::NoTimeInName(_) => {
-                (Kind::Usage, "or leave out --method operator")
+                (Kind::Usage, "leave out --method operator")
             }
             E::Running(_) => (Kind::Refused, "wait for its end, or delete it"),
             E::Damaged { .. } => (Kind::Other, "`backup list` shows older backups"),
