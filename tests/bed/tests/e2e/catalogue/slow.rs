@@ -455,22 +455,18 @@ fn backups(version: Version) -> Vec<Group> {
         Shape::bitnami(version),
         Shape::new(Kind::Replication, version),
     ]);
+    let on_any = "backup_schedule::by_cron_job";
     let scheduled = [
-        Shape::new(Kind::Galera, version),
-        Shape::new(Kind::Replication, version),
-        Shape::bitnami(version),
-        Shape::bitnami_single(version),
+        (Shape::new(Kind::Galera, version), on_any),
+        (
+            Shape::new(Kind::Replication, version),
+            "backup_schedule::by_cron_job::replication",
+        ),
+        (Shape::bitnami(version), on_any),
+        (Shape::bitnami_single(version), on_any),
     ];
-    let scheduled = scheduled.map(|shape| {
-        group(
-            shape,
-            &[(
-                "backup_schedule::by_cron_job",
-                KEEPS,
-                backup_schedule::by_cron_job,
-            )],
-        )
-    });
+    let scheduled =
+        scheduled.map(|(shape, name)| group(shape, &[(name, KEEPS, backup_schedule::by_cron_job)]));
     operated
         .into_iter()
         .chain([cut])
