@@ -43,10 +43,11 @@ fn with_target_database(statement: &Statement, job: &RestoreJob) -> String {
     decode(&rewrite.finish().text)
 }
 
-/// Copies the missing rows of a table of the `mysql` database from the control database. `columns`: those
-/// that both versions of the table have. `None`: there is nothing to copy.
+/// Reads the rows to restore of a table of the `mysql` database from its copy in the control
+/// database, each as a list of literals: the server does not let `INSERT … SELECT` write there.
+/// `columns`: those that both versions of the table have. `None`: there is nothing to restore.
 #[must_use]
-pub fn copy_system_rows(
+pub fn select_system_rows(
     job: &RestoreJob,
     inventory: &Inventory,
     table: &str,
@@ -67,14 +68,22 @@ pub fn copy_system_rows(
                 .collect(),
         )
     };
-    let columns: Vec<String> = columns.iter().map(|name| quote_name(name)).collect();
+    let literals: Vec<String> = columns
+        .iter()
+        .map(|name| {
+            format!(
+                "CONCAT('UNHEX(', QUOTE(HEX(CAST({} AS BINARY))), ')')",
+                quote_name(name)
+            )
+        })
+        .collect();
 
     (!values.is_empty() && !columns.is_empty()).then(|| {
         format!(
-            "INSERT IGNORE INTO mysql.{table} ({columns}) SELECT {columns} FROM {} WHERE {key} IN ({})",
+            "SELECT CONCAT_WS(', ', {}) FROM {} WHERE {key} IN ({})",
+            literals.join(", "),
             qualify(&job.scope.control, table),
             values.join(", "),
-            columns = columns.join(", "),
         )
     })
 }

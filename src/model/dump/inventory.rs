@@ -279,19 +279,22 @@ impl Scan {
     }
 
     fn add_system_rows(&mut self, statement: &Statement, table: &ObjectName) {
-        let form = match table.name.as_str() {
-            "global_priv" => AccountForm::Row,
-            "user" => AccountForm::ForeignRow,
-            name => {
-                self.inventory.has_routine_rows |= name == "proc";
-                return;
-            }
-        };
-
         let text = |span: &std::ops::Range<usize>| {
             let token = Tokens::new(&statement.text[span.clone()], statement.quoting).last();
             token.as_ref().map(Token::unquoted)
         };
+        let form = match table.name.as_str() {
+            "global_priv" => AccountForm::Row,
+            "user" => AccountForm::ForeignRow,
+            "proc" => {
+                let mut databases =
+                    InsertedRows::new(statement, table).filter_map(|row| text(row.first()?));
+                self.inventory.has_routine_rows |= databases.any(|name| is_user_database(&name));
+                return;
+            }
+            _ => return,
+        };
+
         for row in InsertedRows::new(statement, table) {
             if let [host, user, ..] = &row[..]
                 && let (Some(host), Some(user)) = (text(host), text(user))

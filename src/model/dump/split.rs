@@ -30,8 +30,8 @@ pub(super) struct Splitter {
     consumed: usize,
     location: Location,
     pub(super) delimiter: Vec<u8>,
-    /// Whether lines end with CRLF. `None`: no line has ended outside of a string yet.
-    has_crlf: Option<bool>,
+    /// Whether the last line that has ended outside of a statement ended with CRLF.
+    has_crlf: bool,
     pub(super) max_statement: usize,
     /// The last statement has ended with `\G`.
     pub(super) was_vertical: bool,
@@ -45,7 +45,7 @@ impl Splitter {
             consumed: 0,
             location: Location { file, line: 1 },
             delimiter: b";".to_vec(),
-            has_crlf: None,
+            has_crlf: false,
             max_statement: MAX_STATEMENT,
             was_vertical: false,
         }
@@ -165,10 +165,8 @@ impl Splitter {
             // It may end with a comment.
             text.push(b'\n');
         }
-        if self.has_crlf.is_none() {
-            self.note_line_end()?;
-        }
-        if self.has_crlf == Some(true) {
+        self.note_line_end()?;
+        if self.has_crlf {
             remove_carriage_returns(&mut text);
         }
         Ok(Entry::Statement(text))
@@ -237,18 +235,18 @@ impl Splitter {
 
     fn skip_blank(&mut self) -> Result<(), DumpError> {
         self.note_line_end()?;
-        self.consume(1);
+        let is_crlf = self.rest().starts_with(b"\r\n");
+        self.consume(if is_crlf { 2 } else { 1 });
         Ok(())
     }
 
-    /// The first line end between two statements tells how the lines of the file end.
+    /// Line ends between statements tell how this part of the file was saved.
     fn note_line_end(&mut self) -> Result<(), DumpError> {
-        let has_crlf = match self.peek(0, 2)? {
-            [b'\r', b'\n', ..] => Some(true),
-            [b'\n', ..] => Some(false),
-            _ => None,
-        };
-        self.has_crlf = self.has_crlf.or(has_crlf);
+        match self.peek(0, 2)? {
+            [b'\r', b'\n', ..] => self.has_crlf = true,
+            [b'\n', ..] => self.has_crlf = false,
+            _ => {}
+        }
         Ok(())
     }
 

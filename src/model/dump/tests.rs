@@ -58,6 +58,10 @@ fn statements_end_where_the_client_ends_them() {
 fn only_a_crlf_file_loses_carriage_returns() {
     assert_eq!(texts("DO 'a\r\nb\rc';\r\n"), ["DO 'a\nb\rc'"]);
     assert_eq!(texts("DO 'a\r\nb';\n"), ["DO 'a\r\nb'"]);
+    assert_eq!(
+        texts("DO 1;\n--\r\nDO\r\n2; DO\r\n3;\r\n"),
+        ["DO 1", "DO\n2", "DO\n3"]
+    );
 }
 
 #[test]

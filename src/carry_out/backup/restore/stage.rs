@@ -3,7 +3,7 @@
 use futures::future::try_join_all;
 
 use crate::api::writes::Denied;
-use crate::decide::restore::accounts::copy_system_rows;
+use crate::decide::restore::accounts::select_system_rows;
 use crate::decide::restore::programs::{ProgramScript, Side};
 use crate::decide::restore::script::Pass;
 use crate::decide::restore::survey::Survey;
@@ -156,14 +156,25 @@ impl Restorer<'_> {
                 columns_in(&self.job.scope.control)
             );
             let columns = session.column(&query).await?;
-            let Some(copy) = copy_system_rows(self.job, inventory, table, &columns) else {
+            let Some(query) = select_system_rows(self.job, inventory, table, &columns) else {
                 continue;
             };
-            match session.execute(&copy).await {
-                Err(Denied::Refused(error)) => remarks.push(format!(
-                    "The rows of mysql.{table} were not restored: {error}."
-                )),
-                other => other?,
+
+            let names: Vec<String> = columns.iter().map(|name| quote_name(name)).collect();
+            for row in session.column(&query).await? {
+                let insert = format!(
+                    "INSERT IGNORE INTO mysql.{table} ({}) VALUES ({row})",
+                    names.join(", ")
+                );
+                match session.execute(&insert).await {
+                    Err(Denied::Refused(error)) => {
+                        remarks.push(format!(
+                            "The rows of mysql.{table} were not restored: {error}."
+                        ));
+                        break;
+                    }
+                    other => other?,
+                }
             }
         }
         session.execute("FLUSH PRIVILEGES").await?;

@@ -205,11 +205,12 @@ impl StagedRestore {
                 "save what was replaced",
                 format!("save what was replaced to {file}"),
             ),
-            RestoreStep::Append => ("add rows", "add the rows for tables that stay".to_owned()),
-            RestoreStep::Finish => (
-                "finish",
-                "drop the staging databases, with what was replaced".to_owned(),
+            RestoreStep::Append if self.job.copies_system_tables => (
+                "add rows",
+                "add missing accounts and routines, and the rows for tables that stay".to_owned(),
             ),
+            RestoreStep::Append => ("add rows", "add the rows for tables that stay".to_owned()),
+            RestoreStep::Finish => ("finish", "drop the staging databases".to_owned()),
             RestoreStep::SwapBack => (
                 "swap back",
                 format!("swap the former tables back into {names}"),

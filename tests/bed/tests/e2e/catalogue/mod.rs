@@ -55,6 +55,7 @@ pub fn catalogue(all: bool) -> Vec<Group> {
             }
         }));
         groups.extend(faults(V10_11, V11_8));
+        groups.extend(restores::groups());
         groups.extend(slow::states(V11_8));
         forget_repeated(&mut groups);
     }

@@ -6,23 +6,29 @@ use super::{Body, KEEPS, group};
 use crate::dumps;
 use crate::groups::Group;
 
-pub(super) fn groups(version: Version) -> Vec<Group> {
-    let trials: [(_, _, Body); 4] = [
-        ("dumps::rejected", KEEPS, dumps::rejected),
-        ("dumps::parts_of_a_backup", KEEPS, dumps::parts_of_a_backup),
-        (
-            "dumps::as_the_client_loads_them",
-            KEEPS,
-            dumps::as_the_client_loads_them,
-        ),
-        ("dumps::under_writers", KEEPS, dumps::under_writers),
+const TRIALS: [(&str, Body); 4] = [
+    ("rejected", dumps::rejected),
+    ("parts_of_a_backup", dumps::parts_of_a_backup),
+    ("as_the_client_loads_them", dumps::as_the_client_loads_them),
+    ("under_writers", dumps::under_writers),
+];
+
+pub(super) fn groups() -> Vec<Group> {
+    use Version::{V10_11, V11_8};
+
+    let shapes = [
+        ("single", Shape::new(Kind::Single, V10_11)),
+        ("galera", Shape::new(Kind::Galera, V11_8)),
+        ("replication", Shape::new(Kind::Replication, V10_11)),
+        ("managed", Shape::operator(Kind::Replication, V11_8)),
     ];
-    [
-        Shape::new(Kind::Single, version),
-        Shape::new(Kind::Galera, version),
-        Shape::new(Kind::Replication, version),
-        Shape::operator(Kind::Replication, version),
-    ]
-    .map(|shape| group(shape, &trials))
-    .into()
+    let of_shape = |(kind, shape): (&str, Shape)| {
+        let names = TRIALS.map(|(name, _)| format!("dumps::{kind}::{name}"));
+        let trials = names
+            .iter()
+            .zip(TRIALS)
+            .map(|(name, (_, body))| (name.as_str(), KEEPS, body));
+        group(shape, &trials.collect::<Vec<_>>())
+    };
+    shapes.map(of_shape).into()
 }

@@ -471,7 +471,6 @@ fn backups(version: Version) -> Vec<Group> {
         .into_iter()
         .chain([cut])
         .chain(scheduled)
-        .chain(super::restores::groups(version))
         .chain([group(
             Shape::operator(Kind::Replication, version),
             &[(
