@@ -316,15 +316,17 @@ impl StrayForeignKey {
         let table = qualify(&self.table.0, &self.table.1);
         let parent = qualify(&scope.with_target_names(&self.parent.0), &self.parent.1);
         let name = quote_name(&self.name);
-        let Self {
-            columns: (own, referenced),
-            on_update,
-            on_delete,
-            ..
-        } = self;
+        let (own, referenced) = &self.columns;
+        // Added to an existing table, an explicit RESTRICT is stored as NO ACTION.
+        let rules: String = [("UPDATE", &self.on_update), ("DELETE", &self.on_delete)]
+            .into_iter()
+            .filter(|(_, rule)| *rule != "RESTRICT")
+            .map(|(change, rule)| format!(" ON {change} {rule}"))
+            .collect();
+
         format!(
             "BEGIN NOT ATOMIC ALTER TABLE {table} DROP FOREIGN KEY {name}; ALTER TABLE {table} ADD CONSTRAINT {name} \
-             FOREIGN KEY ({own}) REFERENCES {parent} ({referenced}) ON UPDATE {on_update} ON DELETE {on_delete}; END"
+             FOREIGN KEY ({own}) REFERENCES {parent} ({referenced}){rules}; END"
         )
     }
 }
