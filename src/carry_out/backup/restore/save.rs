@@ -1,7 +1,9 @@
 //! Saves the tables that a swap has taken out of use to a local file, which `restore` accepts.
 
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::Path;
+
+use flate2::write::GzEncoder;
 
 use crate::api::transfer::checksum;
 use crate::api::writes::Denied;
@@ -12,6 +14,7 @@ use crate::carry_out::backup::{Order, To};
 use crate::decide::operation::restore::staged::StepResult;
 use crate::decide::restore::saved::{HEADER, SavedDump};
 use crate::decide::restore::swap::SwapRecord;
+use crate::model::backup::format::FileFormat;
 use crate::model::backup::{Backup, Compression, Database, Dump};
 use crate::model::fact::Why;
 
@@ -119,21 +122,39 @@ impl Restorer<'_> {
     }
 }
 
-fn write_saved_file(mut saved: SavedDump, from: &Path, to: &Path) -> io::Result<Dump> {
+/// Writes the file in the format that its name tells.
+fn write_saved_file(saved: SavedDump, from: &Path, to: &Path) -> io::Result<Dump> {
     let mut part = Part::create(to)?;
-    let mut encoder = zstd::Encoder::new(&mut part.file, 1)?;
-    encoder.write_all(HEADER)?;
-    for statement in read_dump(from).map_err(io::Error::other)? {
-        encoder.write_all(&saved.translate(statement.map_err(io::Error::other)?))?;
-    }
-    encoder.write_all(&saved.ending())?;
-    encoder.finish()?;
+    let compression = match FileFormat::of_name(&to.to_string_lossy()).map_err(io::Error::other)? {
+        FileFormat::Plain => {
+            write_statements(saved, from, BufWriter::new(&mut part.file))?.flush()?;
+            None
+        }
+        FileFormat::Compressed(Compression::Gzip) => {
+            let encoder = GzEncoder::new(&mut part.file, flate2::Compression::fast());
+            write_statements(saved, from, encoder)?.finish()?;
+            Some(Compression::Gzip)
+        }
+        FileFormat::Compressed(Compression::Zstd) | FileFormat::AnyCompression => {
+            write_statements(saved, from, zstd::Encoder::new(&mut part.file, 1)?)?.finish()?;
+            Some(Compression::Zstd)
+        }
+    };
     part.keep()?;
 
     let (size_bytes, sha256) = checksum(&mut std::fs::File::open(to)?)?;
     Ok(Dump {
-        compression: Some(Compression::Zstd),
+        compression,
         size_bytes,
         sha256: Some(sha256),
     })
+}
+
+fn write_statements<W: Write>(mut saved: SavedDump, from: &Path, mut writer: W) -> io::Result<W> {
+    writer.write_all(HEADER)?;
+    for statement in read_dump(from).map_err(io::Error::other)? {
+        writer.write_all(&saved.translate(statement.map_err(io::Error::other)?))?;
+    }
+    writer.write_all(&saved.ending())?;
+    Ok(writer)
 }

@@ -19,6 +19,7 @@ use crate::decide::restore::forecast::forecast_inventory;
 use crate::decide::restore::job::Situation;
 use crate::decide::restore::scope::Scope;
 use crate::failure::{Exit, Failure, Kind};
+use crate::model::backup::format::FileFormat;
 use crate::model::backup::place::Place;
 use crate::model::backup::{Backup, Dump, Method};
 use crate::model::dump::ReadOptions;
@@ -102,6 +103,8 @@ impl Files {
             (None, _) => before,
         };
         free(&save_to)?;
+        FileFormat::of_name(&save_to.to_string_lossy())
+            .map_err(|error| Failure::new(Kind::Usage, error.to_string()))?;
         if args.whole.write.dry_run == DryRun::None && !can_write_beside(&save_to) {
             let failure = Failure::new(
                 Kind::Usage,
