@@ -166,7 +166,7 @@ pub struct SwitchoverArgs {
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("0")))]
 pub struct Restore {
-    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME; -: stdin
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://), volumesnapshot/NAME, backup/NAME or physicalbackup/NAME; -: stdin
     #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = place(), help_heading = "Changes")]
     pub from: Place,
     /// How the backup is restored

@@ -16,7 +16,7 @@ use crate::model::backup::place::Place;
 /// those of the running cluster.
 #[derive(Args, Clone, Debug)]
 pub struct Extract {
-    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://), volumesnapshot/NAME, backup/NAME or physicalbackup/NAME
     #[arg(value_hint = ValueHint::FilePath, value_parser = place())]
     pub file: Place,
     /// Local file to create

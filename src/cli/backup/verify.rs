@@ -11,7 +11,7 @@ use crate::model::backup::place::Place;
 /// archive of mariadb-backup, also compressed): they require `--level start`.
 #[derive(Args, Clone, Debug)]
 pub struct Verify {
-    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY or volumesnapshot/NAME
+    /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://), volumesnapshot/NAME, backup/NAME or physicalbackup/NAME
     #[arg(value_hint = ValueHint::FilePath, value_parser = place())]
     pub file: Place,
     /// How much is checked
