@@ -6,6 +6,7 @@ use crate::support::bucket::Store;
 use crate::support::program::{QUICK, Run, run_in};
 use crate::support::server::Server;
 use crate::support::world::dumps::Fate;
+use crate::support::world::tables::dump_of;
 use crate::support::world::{Cluster, Shared, World};
 
 const WHOLE_DUMP: &str = "-- MariaDB dump 10.19\nDO 1;\n-- Dump completed on 2026-01-02\n";
@@ -144,7 +145,7 @@ async fn a_large_backup_is_sent_in_parts_and_read_over_breaking_connections() {
     setup
         .expect(0, "backup create db --to s3://shop/large")
         .await;
-    assert!(setup.store.objects.lock().unwrap().kept["large"] == rows.as_bytes());
+    assert!(setup.store.objects.lock().unwrap().kept["large"] == dump_of("shop", &rows).as_bytes());
 
     setup.store.objects.lock().unwrap().breaks_after = Some(6 << 20);
     setup.expect(0, "backup verify s3://shop/large").await;
@@ -187,7 +188,7 @@ async fn stdout_gets_only_the_backup() {
     let run = setup.run_with("backup create db --to - -o json", &[]).await;
     assert_eq!(
         (run.exit, run.stdout.as_str()),
-        (0, "all rows"),
+        (0, dump_of("shop", "all rows").as_str()),
         "{}",
         run.stderr
     );

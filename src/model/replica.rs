@@ -275,7 +275,11 @@ mod tests {
                 "0-12-3511",
             ),
         ] {
-            assert_eq!(channel(vertical), running(host, server_id, position));
+            let expected = Channel {
+                uses_tls: vertical.contains("Master_SSL_Allowed: Yes"),
+                ..running(host, server_id, position)
+            };
+            assert_eq!(channel(vertical), expected);
         }
     }
 

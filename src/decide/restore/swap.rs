@@ -305,6 +305,8 @@ pub struct StrayForeignKey {
     pub parent: (String, String),
     /// Of the table and of its parent, in backquotes.
     pub columns: (String, String),
+    /// The non-unique indexes of the table.
+    pub indexes: Vec<String>,
     pub on_update: String,
     pub on_delete: String,
 }
@@ -323,10 +325,16 @@ impl StrayForeignKey {
             .filter(|(_, rule)| *rule != "RESTRICT")
             .map(|(change, rule)| format!(" ON {change} {rule}"))
             .collect();
+        // An index that the server has generated would get the name of the constraint.
+        let kept_indexes: String = self
+            .indexes
+            .iter()
+            .map(|index| format!(", RENAME INDEX {0} TO {0}", quote_name(index)))
+            .collect();
 
         format!(
-            "BEGIN NOT ATOMIC ALTER TABLE {table} DROP FOREIGN KEY {name}; ALTER TABLE {table} ADD CONSTRAINT {name} \
-             FOREIGN KEY ({own}) REFERENCES {parent} ({referenced}){rules}; END"
+            "BEGIN NOT ATOMIC ALTER TABLE {table} DROP FOREIGN KEY {name}{kept_indexes}; \
+             ALTER TABLE {table} ADD CONSTRAINT {name} FOREIGN KEY ({own}) REFERENCES {parent} ({referenced}){rules}; END"
         )
     }
 }

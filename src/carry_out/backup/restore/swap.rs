@@ -387,25 +387,32 @@ async fn stray_foreign_keys(
         list("REFERENCED_COLUMN_NAME")
     );
 
-    let rows = session.rows(&query).await?.into_iter();
-    let keys = rows.map(
-        |[
+    let mut keys = Vec::new();
+    for row in session.rows(&query).await? {
+        let [
             table,
-            name,
+            constraint,
             parent_database,
             parent,
             own,
             referenced,
             on_update,
             on_delete,
-        ]| StrayForeignKey {
+        ] = row;
+        let indexes = format!(
+            "SELECT DISTINCT INDEX_NAME FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = {name} AND TABLE_NAME = {} \
+             AND NON_UNIQUE AND INDEX_TYPE = 'BTREE'",
+            literal(&table)
+        );
+        keys.push(StrayForeignKey {
             table: (database.to_owned(), table),
-            name,
+            name: constraint,
             parent: (parent_database, parent),
             columns: (own, referenced),
+            indexes: session.column(&indexes).await?,
             on_update,
             on_delete,
-        },
-    );
-    Ok(keys.collect())
+        });
+    }
+    Ok(keys)
 }

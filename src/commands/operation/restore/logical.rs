@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::carry_out::backup::reader::{Content, open_file};
 use crate::carry_out::backup::restore::scan;
 use crate::carry_out::backup::restore::survey::survey;
 use crate::carry_out::backup::storage::local::{Part, remove};
@@ -198,17 +197,16 @@ impl Preparation<'_> {
             }
         };
 
-        let label = match description
+        let (source, as_of) = match description
             .as_ref()
             .filter(|backup| backup.origin.is_some())
         {
-            Some(backup) => format!(
-                "the backup of {} as of {}",
+            Some(backup) => (
                 backup.cluster(),
-                self.args.to_time.unwrap_or(backup.as_of())
+                self.args.to_time.unwrap_or(backup.as_of()).to_string(),
             ),
-            None if self.args.reads_stdin() => "the dump on stdin".to_owned(),
-            None => self.args.from.to_string(),
+            None if self.args.reads_stdin() => ("the dump on stdin".to_owned(), String::new()),
+            None => (self.args.from.to_string(), String::new()),
         };
         Ok(RestoreRequest {
             flags: format!(
@@ -216,7 +214,8 @@ impl Preparation<'_> {
                 self.args.from,
                 self.args.selection().flags()
             ),
-            label,
+            source,
+            as_of,
             description,
             save_to: absolute(&self.files.save_to)?,
             situation,
@@ -229,13 +228,11 @@ impl Preparation<'_> {
             ..Beside::default()
         };
         let storages = site.storages(&beside);
-        let is_sql = match &self.from {
-            Place::Local(file) => {
-                !file.is_dir()
-                    && !open_file(file)
-                        .is_ok_and(|it| matches!(it.content, Content::Mbstream | Content::Tar))
-            }
-            place => storages.describe(place).await?.method == Method::Logical,
+        let is_sql = match (&self.from, storages.describe(&self.from).await) {
+            (_, Ok(backup)) => backup.method == Method::Logical,
+            // Reading it tells more exactly what is wrong, unless it is a folder.
+            (Place::Local(file), Err(_)) if !file.is_dir() => true,
+            (_, Err(failure)) => return Err(failure),
         };
 
         if is_sql && self.args.to_time.is_none() {

@@ -24,7 +24,7 @@ use crate::model::names::Ordinal;
 use crate::model::snapshot::Snapshot;
 
 use super::staged::StepResult;
-use super::{RestoreRequest, primary};
+use super::{RestoreRequest, label, primary};
 
 /// What the journal stores about a restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,9 +35,10 @@ pub struct Restoring {
     /// `None` in the journals of earlier releases, which loaded only whole backups of their own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<RestoreJob>,
-    /// The backup, for a sentence.
-    #[serde(default = "unlabelled")]
-    label: String,
+    /// The cluster of the backup, or the name of a dump of another program.
+    source: String,
+    /// When the backup was made. Empty: it is not known.
+    of: String,
     /// Those of the plan. They are not stored a second time.
     #[serde(skip)]
     notes: Vec<String>,
@@ -69,10 +70,6 @@ pub struct Restoring {
     pub later: Vec<String>,
 }
 
-fn unlabelled() -> String {
-    "the backup".to_owned()
-}
-
 impl Restoring {
     pub(super) fn new(
         request: &RestoreRequest,
@@ -99,7 +96,8 @@ impl Restoring {
                 .map(|database| database.target.clone())
                 .collect(),
             job: Some(job),
-            label: request.label.clone(),
+            source: request.source.clone(),
+            of: request.as_of.clone(),
             notes,
             remarks: Vec::new(),
             save_to: request.save_to.clone(),
@@ -203,7 +201,7 @@ impl Procedure for Restoring {
             "Restored {} on {} from {}.",
             self.names(),
             seen.target.name,
-            self.label
+            label(&self.source, &self.of)
         ))
     }
 
@@ -332,7 +330,7 @@ fn decide(seen: &Snapshot, restoring: &Restoring) -> Result<Decision, Why> {
     }
     let say = format!(
         "load {} into {names} on {}",
-        restoring.label,
+        label(&restoring.source, &restoring.of),
         seen.pod_name(into)
     );
     let (file, dump, databases) = (

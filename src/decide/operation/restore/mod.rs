@@ -30,14 +30,24 @@ use staged::StagedRestore;
 pub struct RestoreRequest {
     /// The flags that name the backup and its parts, as they are typed.
     pub flags: String,
-    /// The backup, for a sentence.
-    pub label: String,
+    /// The cluster of the backup, or the name of a dump of another program.
+    pub source: String,
+    /// The time of the restored data. Empty: it is not known.
+    pub as_of: String,
     /// `None`: another program has made the dump.
     pub description: Option<Backup>,
     /// The file for what is replaced.
     pub save_to: String,
     /// The refusal if the cluster could not be asked what it has.
     pub situation: Result<Situation, Refusal>,
+}
+
+/// The backup, for a sentence.
+fn label(source: &str, as_of: &str) -> String {
+    match as_of {
+        "" => source.to_owned(),
+        time => format!("the backup of {source} as of {time}"),
+    }
 }
 
 pub(super) fn begin(request: &RestoreRequest, seen: &Snapshot) -> Beginning<Task> {

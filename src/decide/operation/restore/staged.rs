@@ -15,7 +15,7 @@ use crate::decide::restore::job::{RestoreJob, Situation};
 use crate::model::fact::Why;
 use crate::model::snapshot::Snapshot;
 
-use super::{RestoreRequest, primary};
+use super::{RestoreRequest, label, primary};
 
 /// The steps, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -85,7 +85,7 @@ impl StagedRestore {
         }
 
         Self {
-            label: request.label.clone(),
+            label: label(&request.source, &request.as_of),
             save_to: request.save_to.clone(),
             notes,
             replaces,

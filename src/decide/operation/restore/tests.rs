@@ -43,7 +43,8 @@ fn begin(seen: &Snapshot, file: &str, version: &str) -> Result<New, String> {
     }];
     let request = RestoreRequest {
         flags: String::new(),
-        label: "the backup".to_owned(),
+        source: "dump.sql".to_owned(),
+        as_of: String::new(),
         description: Some(backup),
         save_to: "/before".to_owned(),
         situation: Ok(situation(file, Selection::default()).unwrap()),

@@ -79,15 +79,15 @@ pub fn run(bed: &Bed, args: &Args) -> Result<ExitCode> {
     if args.filter.is_empty() {
         outcomes.push(tier("formatting", || check(&["fmt", "--all", "--check"])));
         outcomes.push(tier("shell scripts", check_shell_scripts));
-        outcomes.push(tier("lints", || {
-            check(&[
-                "clippy",
-                "--quiet",
-                "--all-targets",
-                "--",
-                "--deny=warnings",
-            ])
-        }));
+        // `--all-targets` leaves out the tests that require a bed.
+        for (name, targets) in [
+            ("lints", "--all-targets"),
+            ("lints of the trials", "--test=*"),
+        ] {
+            outcomes.push(tier(name, || {
+                check(&["clippy", "--quiet", targets, "--", "--deny=warnings"])
+            }));
+        }
     }
     let mut built = None;
     outcomes.push(tier("build", || {

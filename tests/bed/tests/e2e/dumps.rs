@@ -242,6 +242,8 @@ pub fn rejected(stage: &Stage) -> Result<()> {
         ensure_every_server_has(stage, &before, "a sequence with a cache")?;
     }
 
+    // The file has another table `orders`.
+    stage.cluster.sql(primary, "DROP VIEW shop.big_orders")?;
     restore(stage, &fixture("function-not-deterministic.sql"), &[], 0)?;
     let after = contents(stage, primary)?;
     ensure!(
