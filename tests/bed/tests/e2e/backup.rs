@@ -393,7 +393,7 @@ fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Resul
         .as_array()
         .into_iter()
         .flatten()
-        .filter(|schedule| schedule["state"] == "ok")
+        .filter(|schedule| schedule["lastSuccess"].is_string())
         .collect();
     ensure!(
         good.len()
@@ -404,10 +404,8 @@ fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Resul
             },
         "{shown:#}"
     );
-    for storage in good
-        .iter()
-        .filter_map(|schedule| schedule["storage"].as_str())
-    {
+    for schedule in good {
+        let storage = schedule["storage"].as_str().context("a storage")?;
         let listed = document(&["backup", "list", storage], 0)?;
         let mut names = listed["others"]
             .as_array()
@@ -417,7 +415,10 @@ fn restore_those_of_the_operator(stage: &Stage, written: &Acknowledged) -> Resul
         let name = names
             .find(|name| !name.ends_with(".txt"))
             .with_context(|| format!("{listed:#}"))?;
-        let place = format!("{}/{name}", storage.trim_end_matches('/'));
+        let place = match storage {
+            "volumesnapshot/" => format!("{storage}{name}"),
+            _ => schedule["object"].as_str().context("an object")?.to_owned(),
+        };
         stage.cluster.sql(
             crate::restore::writable(stage)?,
             &format!("DROP TABLE {DATABASE}.w0"),

@@ -105,7 +105,7 @@ fn create_again(stage: &Stage, backup: &str) -> Result<String> {
         5,
     )?;
     ensure!(
-        says(&refused, "the binary logs reach from"),
+        refused.stderr.contains("the binary logs reach from"),
         "{}",
         told(&refused)
     );
