@@ -135,8 +135,8 @@ impl Situation {
                 _ => None,
             })
             .map(|(definer, _)| definer)
-            .filter(|definer| is_missing(definer))
             .collect();
+        let is_renamed = self.scope.databases.iter().any(|it| it.source != it.target);
 
         [
             sentence("Accounts that are created", &job.accounts),
@@ -150,7 +150,13 @@ impl Situation {
             ),
             sentence(
                 "Missing definers, without which their views and programs fail",
-                definers,
+                definers.iter().filter(|definer| is_missing(definer)),
+            ),
+            sentence(
+                "Definers whose views and programs work only with privileges on the new name",
+                definers
+                    .iter()
+                    .filter(|definer| is_renamed && definer.user != "root"),
             ),
         ]
         .into_iter()

@@ -180,10 +180,11 @@ pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
     restore(stage, &stage.folder.join("replaced"), &[], 0)?;
     ensure_every_server_has(stage, &changed, "the restore of what was replaced")?;
 
-    restore(stage, &backup, &["-D", "shop", "--into", "copy"], 0)?;
+    let ended = restore(stage, &backup, &["-D", "shop", "--into", "copy"], 0)?;
+    ensure!(ended.stderr.contains("app@%"), "{}", told(&ended));
     let copied = cluster.sql(
         primary,
-        "INSERT INTO copy.queue (note) VALUES ('x'); SELECT COUNT(*) FROM copy.big_orders; DROP DATABASE copy",
+        "GRANT SELECT ON copy.* TO app; INSERT INTO copy.queue (note) VALUES ('x'); SELECT COUNT(*) FROM copy.big_orders; DROP DATABASE copy",
     )?;
     ensure!(copied == "2", "{copied}");
     ensure_every_server_has(stage, &changed, "--into")?;

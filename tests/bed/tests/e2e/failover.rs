@@ -313,10 +313,11 @@ pub fn backlog(stage: &Stage) -> Result<()> {
 pub fn partitioned(stage: &Stage) -> Result<()> {
     let uptime = "SELECT VARIABLE_VALUE > 60 FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME'";
     let has_run = || {
-        Ok(ensure!(
+        ensure!(
             stage.cluster.sql(primary(stage)?, uptime)? == "1",
             "it has just started"
-        ))
+        );
+        Ok(())
     };
     wait_until(
         "a restart of the primary cannot be the reason",

@@ -168,7 +168,7 @@ fn not_passed(mut catalogue: Vec<Group>, passed: &Passed, fresh: bool) -> Result
     catalogue.iter_mut().for_each(|group| {
         group
             .scenarios
-            .retain(|scenario| standing(scenario) != Standing::Present)
+            .retain(|scenario| standing(scenario) != Standing::Present);
     });
     catalogue.retain(|group| !group.scenarios.is_empty());
     catalogue.sort_by_key(|group| group.scenarios.iter().map(standing).min());

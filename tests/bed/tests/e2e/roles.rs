@@ -56,7 +56,8 @@ pub fn replica_left_behind(stage: &Stage) -> Result<()> {
     cluster.sql(0, "SHUTDOWN")?;
     wait_until("db-0 is crash-looping", 2 * SOON, || {
         let pod = cluster.get("pod/db-0")?.to_string();
-        Ok(ensure!(pod.contains("CrashLoopBackOff"), "it still starts"))
+        ensure!(pod.contains("CrashLoopBackOff"), "it still starts");
+        Ok(())
     })?;
     let failover = done(stage, &["failover", "db", "--yes", PATIENT], 0)?;
     ensure!(

@@ -208,10 +208,11 @@ fn by_the_operator(stage: &Stage, new: u32) -> Result<()> {
         .cluster
         .kubectl(&["patch", &object, "--type=merge", "-p", &change.to_string()])?;
     let is_moved = || {
-        Ok(ensure!(
+        ensure!(
             stage.cluster.get(&object)?["status"]["currentPrimaryPodIndex"] == new,
             "not yet"
-        ))
+        );
+        Ok(())
     };
     wait_until("the operator has moved the primary", SOON, is_moved).map(drop)
 }
@@ -327,7 +328,10 @@ pub fn drained(stage: &Stage) -> Result<()> {
             .map(|found| found["subsets"][0]["addresses"][0]["targetRef"]["name"].clone())
     };
     wait_until("the Service leads to db-0", SOON, || {
-        is_led().and_then(|pod| Ok(ensure!(pod == "db-0", "{pod}")))
+        is_led().and_then(|pod| {
+            ensure!(pod == "db-0", "{pod}");
+            Ok(())
+        })
     })?;
     let writers = Writers::steady(cluster, &target, 3, REST, &stage.folder.join("drained"))?;
     let old = cluster.pod(0)?;
@@ -377,7 +381,10 @@ pub fn drained(stage: &Stage) -> Result<()> {
         )
     };
     wait_until("the writers are back", SOON, || {
-        on(1).and_then(|count| Ok(ensure!(count == "3", "{count} on db-1")))
+        on(1).and_then(|count| {
+            ensure!(count == "3", "{count} on db-1");
+            Ok(())
+        })
     })?;
     ensure!(on(0)? == "0", "{} are left on db-0", on(0)?);
     let written = writers.stop()?;

@@ -58,7 +58,8 @@ pub fn leads_to(stage: &Stage, service: &str, pods: &[&str]) -> Result<()> {
         ])?;
         let mut found: Vec<&str> = found.split_whitespace().collect();
         found.sort_unstable();
-        Ok(ensure!(found == pods, "{service} leads to {found:?}"))
+        ensure!(found == pods, "{service} leads to {found:?}");
+        Ok(())
     };
     wait_until("the endpoints are right", SOON, is_so).map(drop)
 }
@@ -282,7 +283,8 @@ pub fn rebuilt_primary(stage: &Stage) -> Result<()> {
             1,
             "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY; SHOW BINARY LOGS",
         )?;
-        Ok(ensure!(left.lines().count() == 1, "{left}"))
+        ensure!(left.lines().count() == 1, "{left}");
+        Ok(())
     })?;
     let part = done(
         stage,
