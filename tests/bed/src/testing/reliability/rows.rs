@@ -325,7 +325,7 @@ pub const ROWS: &[Row] = &[
     Row {
         heading: BACKUPS,
         what: "A backup is made under load and restored; the plugin is killed during a restore",
-        does: "the backup has every row that was acknowledged before it began; what a restore replaces is saved, and `operation abort` loads it",
+        does: "the backup has every row that was acknowledged before it began; what a restore replaces is saved, and `operation abort` brings it back",
         trials: &["backup::there_and_back", "backup::killed"],
     },
     Row {
