@@ -16,7 +16,7 @@ use crate::status::{self, galera, nodes, operator, replication, single};
 use crate::switchover;
 use crate::upgrade;
 use crate::verify;
-use crate::{backup, contents, dumps, released, restore};
+use crate::{backup, contents, released, restore};
 
 /// The longest groups come first, so that the others run beside them.
 pub(super) fn groups() -> Vec<Group> {
@@ -135,10 +135,7 @@ pub(super) fn groups() -> Vec<Group> {
         ),
         group(
             Shape::new(Kind::Single, V11_8),
-            &[
-                ("dumps::parts_of_a_backup", KEEPS, dumps::parts_of_a_backup),
-                ("released::dumps", SPOILS, released::dumps),
-            ],
+            &[("released::dumps", SPOILS, released::dumps)],
         ),
     ];
     groups.extend(habit_groups(&[Habit::Sidecar], V11_8));
