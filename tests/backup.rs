@@ -577,3 +577,15 @@ async fn the_backups_of_an_earlier_release_are_listed_and_verified() {
     ])
     .await;
 }
+
+#[tokio::test]
+async fn a_description_replaces_no_other_file() {
+    let (world, folder) = (replicating(), tempfile::tempdir().unwrap());
+    let other = folder.path().join("package.json");
+    fs::write(&other, "{}").unwrap();
+
+    let run = with(&world.serve().await, CREATE, &folder.path().join("package")).await;
+
+    assert_eq!(run.exit, 2, "{}", run.stderr);
+    assert_eq!(fs::read_to_string(other).unwrap(), "{}");
+}

@@ -175,6 +175,19 @@ async fn the_running_cluster_continues_the_stored_logs() {
 }
 
 #[tokio::test]
+async fn without_the_primary_the_window_ends_with_the_logs_of_the_replica() {
+    let scene = Scene::new("physical").await;
+    scene.serve(vec![first_log()]);
+    assert_eq!(scene.extract("03:30:00").await.unwrap(), "0-100-8 0-100-9");
+
+    scene.world.lock().cluster("db").engine.kill(0);
+    assert_eq!(scene.extract("03:15:00").await.unwrap(), "0-100-8");
+    scene
+        .assert_refused("03:30:00", &["03:19:59Z", "is a replica"])
+        .await;
+}
+
+#[tokio::test]
 async fn a_missing_damaged_or_foreign_log_ends_the_window() {
     let first = || (100, 1, first_log().rotated("03:21:00"));
     let after_gap = Log::new("03:30:00", "0-100-10").with("0-100-11@03:35:00");

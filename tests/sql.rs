@@ -2,7 +2,7 @@
 
 mod shell;
 
-use crate::support::program::{Run, run, run_with};
+use crate::support::program::{Run, run, run_with, start};
 use crate::support::server::Server;
 use crate::support::world::client::{Reply, Then};
 use crate::support::world::{Cluster, ExecState, Shared, Sql, World};
@@ -477,4 +477,26 @@ async fn all_servers_answer_side_by_side() {
     )
     .await;
     insta::assert_snapshot!("all", shown);
+}
+
+#[tokio::test]
+async fn a_closed_output_is_a_failure_only_if_changes_were_not_run() {
+    let world = replication();
+    let server = world.serve().await;
+    for (args, exit) in [
+        (&["-e", "SELECT 1; SELECT 1"][..], 0),
+        (
+            &["--write", "-e", "SELECT 1; INSERT INTO users VALUES (3)"],
+            1,
+        ),
+    ] {
+        let running = start(
+            &server,
+            &[&["sql", "-n", "shop", "db"], args].concat(),
+            false,
+        );
+        running.close_stdout();
+        let ran = running.end().await;
+        assert_eq!(ran.exit, exit, "{}", ran.stderr);
+    }
 }

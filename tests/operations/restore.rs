@@ -1,6 +1,7 @@
 //! `restore` of a dump.
 
 use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::stream::{self, StreamExt as _};
 use tempfile::TempDir;
@@ -8,7 +9,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::support::cuts::{AT_ONCE, points};
 use crate::support::program::{Run, run_with};
-use crate::support::world::tables::dump_of;
+use crate::support::world::tables::{Scratch, dump_of};
 
 /// A cluster with "newer rows", and the file `dump` with "older rows".
 struct Scene {
@@ -166,6 +167,32 @@ async fn a_restore_that_dies_after_any_change_is_resumed_or_aborted() {
         .into_iter()
         .flat_map(|number| [(number, RESUME), (number, ABORT)]);
     stream::iter(cuts).for_each_concurrent(AT_ONCE, cut).await;
+}
+
+#[tokio::test]
+async fn a_primary_that_lacks_the_swap_gets_it_before_the_restore_ends() {
+    let scene = Scene::new();
+    let world = scene.world.clone();
+    let has_failed_over = AtomicBool::new(false);
+    let server = Server::start(move |request| {
+        let begun = world
+            .lock()
+            .config_maps
+            .kept("kubectl-mariadb.db", "current")["memo"]["staging"]["begun"]
+            .clone();
+        if begun == "finish" && !has_failed_over.swap(true, Ordering::SeqCst) {
+            let mut world = world.lock();
+            let databases = &mut world.cluster("db").databases;
+            databases.scratch = Scratch::default();
+            "newer rows".clone_into(&mut databases.hold);
+        }
+        world.answer(request)
+    });
+
+    let run = scene.restore(&server.await, "dump", "before").await;
+
+    assert_eq!(run.exit, 0, "{}", run.stderr);
+    assert_eq!(scene.rows(), "older rows");
 }
 
 #[tokio::test]

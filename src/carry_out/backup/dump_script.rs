@@ -35,6 +35,8 @@ pub struct DumpOptions {
     pub is_partial: bool,
     /// Views that the server does not have, and the dump creates at its end.
     pub extra_views: Vec<DumpedView>,
+    /// What the server lacks, because the backup that it was started on does.
+    pub left_out: Vec<String>,
 }
 
 impl DumpOptions {

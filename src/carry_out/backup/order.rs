@@ -64,8 +64,7 @@ pub async fn contents(api: &Api, pod: &PodRef, awaited: &Awaited) -> Result<Cont
     Ok(Contents {
         databases,
         lower_case_table_names,
-        events: Vec::new(),
-        has_all_databases: None,
+        ..Contents::default()
     })
 }
 
@@ -209,6 +208,7 @@ impl<'a> Order<'a> {
         let databases = self.database_names();
 
         let mut notes = note_lines("left out", &self.unreplicated_rows().await);
+        notes += &note_lines("left out", &options.left_out);
         let call = if self.method == Method::Logical {
             let dump = Box::pin(PreparedDump::read(api, pod, &databases, options)).await?;
             notes += &note_lines("left out", dump.left_out());

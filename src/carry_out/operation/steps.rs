@@ -293,7 +293,9 @@ impl Run<'_> {
             .and_then(|operation| operation.task.failure());
         if let Some(message) = failure.filter(|_| !aborted) {
             return match held.end(Outcome::Refused).await {
-                Ok(()) => OperationEnd::Failed(Failure::new(Kind::Other, message)),
+                Ok(()) => OperationEnd::Failed(Failure::new(Kind::Other, message).hint(
+                    "correct the cause and run the command again, or restore other parts with -D or --table",
+                )),
                 Err(why) => unwritten(why),
             };
         }

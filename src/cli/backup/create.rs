@@ -21,7 +21,7 @@ fn destination() -> impl TypedValueParser<Value = Destination> {
 ///
 /// A logical backup is a dump in SQL. It contains tables, views, routines, events, triggers and accounts. A physical one is a copy of
 /// all files of the server, made by mariadb-backup: faster for large databases. A snapshot is a VolumeSnapshot of the server's PVC, taken
-/// while that server blocks commits. `--to-time` accepts the last two.
+/// while that server blocks commits.
 ///
 /// The name tells the format: `.sql` and `.xb` are not compressed, `.gz` is gzip, `.zst` is zstd. `--to -` writes to stdout, not compressed.
 ///

@@ -1,5 +1,6 @@
 //! `backup create`.
 
+use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -17,7 +18,7 @@ use crate::decide::backup::source::{awaited, source};
 use crate::failure::{Exit, Failure, Kind};
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::place::{Destination, Place};
-use crate::model::backup::{Backup, Method, listed};
+use crate::model::backup::{Backup, Method, listed, readable};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::BackupKind;
@@ -334,7 +335,7 @@ pub(super) fn ensure_can_create(place: &Place) -> Result<(), Failure> {
     }
 }
 
-/// Whether the file can be created without replacing another one.
+/// Whether the file and its description can be created without replacing another file.
 pub(in crate::commands) fn free(file: &Path) -> Result<(), Failure> {
     if let Some(folder) = file
         .parent()
@@ -350,6 +351,15 @@ pub(in crate::commands) fn free(file: &Path) -> Result<(), Failure> {
             Failure::new(Kind::Usage, format!("{} exists already", file.display()))
                 .hint("name a file that does not exist"),
         );
+    }
+
+    let description = format!("{}.json", file.display());
+    let is_description = |text: String| readable(&text).is_ok();
+    if Path::new(&description).exists()
+        && !fs::read_to_string(&description).is_ok_and(is_description)
+    {
+        let message = format!("{description} would be replaced by the description of the backup");
+        return Err(Failure::new(Kind::Usage, message).hint("choose another name"));
     }
     Ok(())
 }

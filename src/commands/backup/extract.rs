@@ -121,6 +121,7 @@ impl Extraction<'_> {
                     is_partial: loaded.is_some_and(|loaded| !loaded.drops_databases),
                     extra_views: loaded
                         .map_or_else(Vec::new, |loaded| loaded.unloaded_views.clone()),
+                    left_out: backup.left_out.clone(),
                     ..DumpOptions::default()
                 },
                 origin: backup.origin.clone(),

@@ -64,6 +64,12 @@ async fn run_restore(
     let group = operator
         .ok_or_else(|| OperatorRestoreError::NoOperator(target.name.clone()))?
         .group;
+    let journal = snapshot.objects.undertaking.known().ok();
+    if let Some(unfinished) = journal.and_then(|journal| journal.unfinished.as_ref()) {
+        let (cluster, goal) = (target.name.clone(), unfinished.goal.clone());
+        return Err(OperatorRestoreError::Unfinished { cluster, goal }.into());
+    }
+
     let primary = choose(&snapshot, &On::Primary, SqlEffect::Data)?.ordinal;
     let runs = list_restores(api, &snapshot)
         .await

@@ -216,7 +216,7 @@ impl<'a> Running<'a> {
         })
     }
 
-    /// Runs statements up to the first that fails. `Ok(false)`: stdout was closed.
+    /// Runs statements up to the first that fails, or until stdout is closed.
     ///
     /// # Errors
     /// Why it ended before the last one.
@@ -225,14 +225,25 @@ impl<'a> Running<'a> {
         mut statements: Statements,
         interrupts: &mut Interrupts,
         out: &mut Out<'_>,
-    ) -> Result<bool, Failure> {
+    ) -> Result<(), Failure> {
         let mut sent = VecDeque::new();
         loop {
             self.send_ahead(&mut statements, &mut sent)?;
             let Some(statement) = sent.pop_front() else {
                 break;
             };
-            match self.await_end(&statement.shown, interrupts, out).await? {
+            let end = self.await_end(&statement.shown, interrupts, out).await;
+            let end = end.map_err(|failure| {
+                if self.session.is_pipelined() {
+                    failure.and(&format!(
+                        "all statements before {} have run",
+                        statement.location()
+                    ))
+                } else {
+                    failure
+                }
+            });
+            match end? {
                 StatementEnd::Done(Done { error: None, .. }) => {}
                 StatementEnd::Done(Done {
                     error: Some(error), ..
@@ -247,11 +258,22 @@ impl<'a> Running<'a> {
                         format!("{} reports {error}{place}", self.server.pod.name),
                     ));
                 }
-                StatementEnd::NoReader => return Ok(false),
+                StatementEnd::NoReader => {
+                    let is_last = sent.is_empty() && statements.next().is_none();
+                    if is_last || self.server.effect == SqlEffect::Reads {
+                        return Ok(());
+                    }
+                    let message = format!(
+                        "the output was closed, so the statements from {} on may not have run",
+                        statement.location()
+                    );
+                    return Err(Failure::new(Kind::Other, message)
+                        .hint("check their effect, and send the output to a file"));
+                }
             }
         }
         self.session.end();
-        Ok(true)
+        Ok(())
     }
 
     /// Sends the next statement or, in a pipelined session, as many as may be on their way.

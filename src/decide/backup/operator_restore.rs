@@ -30,6 +30,8 @@ pub enum OperatorRestoreError {
     NoTimeInName(String),
     #[error("{0} is still running")]
     Running(String),
+    #[error("the operation `{goal}` on {cluster} is not finished")]
+    Unfinished { cluster: String, goal: String },
     #[error("{file} cannot be restored: {source}")]
     Damaged { file: String, source: DumpError },
     #[error("its Job has succeeded, but {count} of the tables were not loaded, such as {example}")]
@@ -44,6 +46,10 @@ impl From<OperatorRestoreError> for Failure {
                 (Kind::Usage, "leave out --method operator")
             }
             E::Running(_) => (Kind::Refused, "wait for its end, or delete it"),
+            E::Unfinished { .. } => (
+                Kind::Refused,
+                "end it with `operation resume` or `operation abort`",
+            ),
             E::Damaged { .. } => (Kind::Other, "`backup list` shows older backups"),
             E::NotLoaded { .. } => (Kind::Other, "repeat the command without --method operator"),
         };

@@ -143,11 +143,13 @@ impl RunHistory<'_> {
                     .only_success
                     .is_none_or(|end| file.modified <= end + CLOCK_TOLERANCE)
         };
-        // A name contains the time of its run, and keeps it when the file is copied.
+        // A name contains the time of its run, and keeps it when the file is copied. Snapshots are
+        // not copied, and their names have several forms.
+        let is_snapshot = matches!(folder, Place::Snapshot(_));
         files
             .iter()
             .filter(is_complete)
-            .max_by_key(|file| &file.name)
+            .max_by_key(|file| (is_snapshot.then_some(file.modified), &file.name))
     }
 
     fn has_own_name(&self, folder: &Place, name: &str) -> bool {

@@ -87,10 +87,10 @@ impl PrunePlan {
     }
 }
 
-/// A file of another program has no origin. An archive of a stopped server is the only copy of what
-/// a restore has replaced.
+/// A file of another program has no origin. What a restore has saved, also as an archive of a
+/// stopped server, is the only copy of what it has replaced, and no substitute for a backup.
 fn is_prunable(backup: &Backup) -> bool {
-    backup.origin.is_some() && backup.method != Method::Offline
+    backup.origin.is_some() && backup.method != Method::Offline && !backup.contents.is_replaced_data
 }
 
 fn judge_cluster(
@@ -208,10 +208,11 @@ mod tests {
 
     #[test]
     fn files_of_other_programs_and_replaced_data_stay() {
-        let mut files = [1, 2, 3, 4].map(|days| stored("a", days, &["shop"]));
-        files[1].backup = None;
-        files[2].backup.as_mut().unwrap().origin = None;
-        files[3].backup.as_mut().unwrap().method = Method::Offline;
+        let mut files = [1, 2, 3, 4, 5].map(|days| stored("a", days, &["shop"]));
+        files[0].backup.as_mut().unwrap().contents.is_replaced_data = true;
+        files[2].backup = None;
+        files[3].backup.as_mut().unwrap().origin = None;
+        files[4].backup.as_mut().unwrap().method = Method::Offline;
         assert_eq!(deleted(&files, &[], "1"), [""; 0]);
     }
 

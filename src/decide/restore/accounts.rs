@@ -87,13 +87,3 @@ pub fn select_system_rows(
         )
     })
 }
-
-/// Drops an account that the restore has created.
-#[must_use]
-pub fn drop_account(account: &Account) -> String {
-    let user = quote_name(&account.user);
-    match account.host.as_str() {
-        "" => format!("DROP ROLE IF EXISTS {user}"),
-        host => format!("DROP USER IF EXISTS {user}@{}", quote_name(host)),
-    }
-}

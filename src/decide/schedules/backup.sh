@@ -138,7 +138,14 @@ rank_for_logs() {
   case $role in
     member) [ "$pod" != "$backup_pod" ] || echo 1 ;;
     replica) echo 2 ;;
-    primary) [ "$followers" -gt 0 ] && echo 3 || echo 1 ;;
+    # A read-only server without a source or replicas may be a former primary.
+    primary)
+      if [ "$followers" -gt 0 ]; then
+        echo 3
+      elif [ "$is_read_only" = 0 ] || [ "$REPLICAS" = 1 ]; then
+        echo 1
+      fi
+      ;;
   esac
 }
 
@@ -168,6 +175,12 @@ list_backups() {
       [ "$(described "${description%.json}" name)" = "$CLUSTER" ] &&
       echo "${description%.json}"
   done | sort -r
+}
+
+list_backups_with_tables() {
+  list_backups | while read -r candidate; do
+    grep -q '"tables": [1-9]' "$candidate.json" && echo "$candidate"
+  done
 }
 
 # The newest backup with a GTID position. That of a replica without a binary log has none.
@@ -313,7 +326,7 @@ delete_old_backups() {
   if [ -n "${KEEP_SECONDS:-}" ]; then
     oldest_kept=$(date -u -d "@$(($(date +%s) - KEEP_SECONDS))" +%Y%m%d%H%M%S) || return 1
   fi
-  list_backups | grep -vxF -e "$file" | tail -n "+${KEEP_COUNT:-1}" | while read -r old; do
+  list_backups_with_tables | grep -vxF -e "$file" | tail -n "+${KEEP_COUNT:-1}" | while read -r old; do
     made=$(echo "${old#"$SCHEDULE"-}" | tr -cd 0-9)
     [ -n "${KEEP_COUNT:-}" ] || [ "$made" -lt "$oldest_kept" ] || continue
     echo "deleting $old"

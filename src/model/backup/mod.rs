@@ -108,6 +108,9 @@ pub struct Contents {
     /// Whether these were all databases of users. `None`: an older version has made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_all_databases: Option<bool>,
+    /// Only the tables that a restore or its abort took out of use.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_replaced_data: bool,
 }
 
 impl Contents {
@@ -338,7 +341,6 @@ impl Backup {
         Self::new(method, modified, dump)
     }
 
-    /// The same for a journal, whose size is limited: a server may have thousands of databases.
     /// The same for a journal, whose size is limited: a server may have thousands of databases and accounts.
     #[must_use]
     pub fn without_databases(&self) -> Self {

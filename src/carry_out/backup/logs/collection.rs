@@ -163,6 +163,8 @@ impl LogCollection {
         };
         Ok(
             match LiveLogs::list(api, seen, backup, &reach.history).await {
+                Ok(_) if reach.history.incident.is_some() => self.window_of(backup, &reach, None),
+                Ok(live) if live.may_lag.is_some() => self.window_of(backup, &reach, live.may_lag),
                 Ok(_) => Window {
                     until: seen.taken,
                     limit: None,
@@ -202,7 +204,7 @@ impl LogCollection {
             }
             Err(error) => return Err(error.into()),
         };
-        let is_complete = self.fetch(&live, until, progress).await?;
+        let is_complete = self.fetch(&live, until, progress).await? && live.may_lag.is_none();
         let both = self.follow(history, scope).await?;
         if both.last_second < Some(until) && !(is_complete && both.has_all_live_logs) {
             let further = if stored.last_second > both.last_second {
@@ -213,7 +215,8 @@ impl LogCollection {
             let limit = both
                 .obstacle
                 .clone()
-                .filter(|_| further.obstacle != both.obstacle);
+                .filter(|_| further.obstacle != both.obstacle)
+                .or(live.may_lag);
             return Err(self.window_of(backup, further, limit).refuse(until));
         }
 
@@ -311,6 +314,8 @@ struct LiveLogs<'a> {
     server: LogServer<'a>,
     logs: ServerLogs,
     needed: Vec<ServerLog>,
+    /// Why the cluster may have committed transactions after the end of these logs.
+    may_lag: Option<String>,
 }
 
 impl<'a> LiveLogs<'a> {
@@ -325,12 +330,21 @@ impl<'a> LiveLogs<'a> {
             api,
             pod: PodRef::of(&seen.objects.stateful_set, source.ordinal),
         };
-        let logs = server.list(false).await?;
+        let current = match LogSource::choose_current(seen, backup) {
+            Ok(_) => server.list(source.is_galera_member()).await,
+            Err(error) => Err(error.into()),
+        };
+        let (logs, may_lag) = match current {
+            Ok(logs) => (logs, None),
+            Err(error) => (server.list(false).await?, Some(error.to_string())),
+        };
+
         let needed = source.files_after(&logs, &history.end())?.to_vec();
         Ok(Self {
             server,
             logs,
             needed,
+            may_lag,
         })
     }
 }

@@ -79,6 +79,7 @@ impl Hands<'_> {
         there.events = events(self.api, seen).await;
         let mut order = Order::of(self.api, seen, ordinal, self.clock).map_err(failed)?;
         order.contents = there;
+        order.contents.is_replaced_data = true;
         order.options.is_frozen = true;
         let backup = order
             .make(To::Local(Path::new(file)), |_| {})

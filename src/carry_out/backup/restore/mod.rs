@@ -134,6 +134,8 @@ impl Restorer<'_> {
         let remarks = match (step, marker) {
             (Stage, Some(_)) | (SaveReverted, None | Some(Marker::Staged)) => Vec::new(),
             (Swap | SaveReplaced | Append, None) => return Ok(repeat(Stage)),
+            // Only an earlier attempt of this step may have dropped the marker.
+            (Finish, None) if !restore.repeats_finish => return Ok(repeat(Stage)),
             (SaveReplaced | Append | Finish, Some(Marker::Staged)) => {
                 return Ok(repeat(Swap));
             }
@@ -208,7 +210,7 @@ impl Restorer<'_> {
         load(self.api, &self.pod, script.into_iter().map(Ok)).await
     }
 
-    /// A server that does not respond is left out: a restart reverts its settings.
+    /// A server that does not respond is left out.
     async fn change_settings(
         &self,
         value: impl Fn(&TemporarySetting) -> &String,
@@ -236,6 +238,10 @@ impl Restorer<'_> {
             let pod = PodRef::of(&self.seen.objects.stateful_set, setting.ordinal);
             let member = self.seen.members.get(&setting.ordinal);
             let Some(server) = member.and_then(|member| member.server.known().ok()) else {
+                remarks.push(format!(
+                    "{} does not respond. Unless it restarts, run SET GLOBAL {} = {} there.",
+                    pod.name, setting.name, setting.before
+                ));
                 continue;
             };
 

@@ -37,10 +37,13 @@ impl Restorer<'_> {
             .iter()
             .map(|it| self.job.scope.retired(&it.database))
             .collect();
-        self.save(session, retired, records, file).await?;
-        Ok(vec![format!(
-            "What was replaced is in {file}, which `restore` accepts as well."
-        )])
+        let left_out = self.save(session, retired, records, file).await?;
+
+        let saved = format!("What was replaced is in {file}, which `restore` accepts as well.");
+        let lacks = left_out
+            .iter()
+            .map(|part| format!("That file lacks {part}."));
+        Ok([saved].into_iter().chain(lacks).collect())
     }
 
     /// An abort must end also where no file can be written: then the tables stay on the cluster.
@@ -60,7 +63,7 @@ impl Restorer<'_> {
             .map(|it| self.job.scope.staging(&it.database))
             .collect();
         match self.save(session, staging, records, file).await {
-            Ok(()) => Ok(StepResult::Done(vec![format!(
+            Ok(_) => Ok(StepResult::Done(vec![format!(
                 "The restored tables, with what clients wrote to them after the swap, are in {file}."
             )])),
             Err(Denied::Refused(why)) => {
@@ -76,19 +79,21 @@ impl Restorer<'_> {
         }
     }
 
+    /// Returns what a dump cannot keep of these databases.
     async fn save(
         &self,
         session: &mut Session,
         databases: Vec<String>,
         records: Vec<SwapRecord>,
         file: &str,
-    ) -> Result<(), Denied> {
+    ) -> Result<Vec<String>, Denied> {
         let failed = |why: Why| Denied::Refused(why.to_string());
         let mut order = Order::of(self.api, self.seen, self.ordinal, self.clock).map_err(failed)?;
         // The tables are not as they were at any position of the binary log.
         order.has_binlog = false;
         order.galera_position = None;
         order.options.is_frozen = true;
+        order.contents.is_replaced_data = true;
         order.contents.lower_case_table_names = self.job.read_options.folds_names.into();
         for name in databases {
             let tables = session.tables(&name).await?.len() as u64;
@@ -117,8 +122,12 @@ impl Restorer<'_> {
         for database in &mut backup.contents.databases {
             database.name = self.job.scope.with_target_names(&database.name);
         }
+        for part in &mut backup.left_out {
+            *part = self.job.scope.with_target_names(part);
+        }
         let described = LocalStorage.write_description(file, &backup).await;
-        described.map_err(|error| Denied::Refused(error.to_string()))
+        described.map_err(|error| Denied::Refused(error.to_string()))?;
+        Ok(backup.left_out)
     }
 }
 

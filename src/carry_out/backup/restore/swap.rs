@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use crate::api::writes::Denied;
 use crate::carry_out::backup::loader::LoadError;
 use crate::decide::operation::restore::staged::{RestoreStep, StepResult};
-use crate::decide::restore::accounts::{account_statements, drop_account};
+use crate::decide::restore::accounts::account_statements;
 use crate::decide::restore::programs::{ProgramScript, Side};
 use crate::decide::restore::survey::{LiveDatabase, Survey};
 use crate::decide::restore::swap::{
@@ -135,8 +135,9 @@ impl Restorer<'_> {
                     .await?;
             }
         }
-        for account in &self.job.accounts {
-            session.execute(&drop_account(account)).await?;
+        // Another client, such as an operator, may have created them since the plan was made.
+        if !self.job.accounts.is_empty() && !records.is_empty() {
+            remarks.push("Accounts that the restore has created stay.".to_owned());
         }
         if self.has_appended(session).await? {
             remarks.push("The rows that were added to existing tables stay.".to_owned());
@@ -144,7 +145,7 @@ impl Restorer<'_> {
         Ok(remarks)
     }
 
-    /// Runs a script that renames tables, again and again while clients hold them. `before`: the
+    /// Runs a script that renames tables, and repeats it while clients hold them. `before`: the
     /// marker until the rename. The triggers of `records` are kept in place between the attempts.
     async fn exchange(
         &self,
@@ -170,7 +171,7 @@ impl Restorer<'_> {
             }
             if began.elapsed() >= SWAP_TIMEOUT {
                 let reason = format!(
-                    "clients of {} keep the tables locked: end their sessions",
+                    "clients of {} keep the tables locked: find their sessions with SHOW PROCESSLIST there, and end them with KILL",
                     self.pod.name
                 );
                 return Err(Denied::Refused(reason).into());

@@ -90,7 +90,11 @@ impl<'a> OperatorStorage<'a> {
             runs: &runs,
             only_success: backup.last_success().filter(|_| backup.schedule.is_none()),
         };
-        let newest = history.newest_complete(folder, files).ok_or_else(|| {
+        let may_have_files = backup.schedule.is_some() || history.only_success.is_some();
+        let newest = history
+            .newest_complete(folder, files)
+            .filter(|_| may_have_files);
+        let newest = newest.ok_or_else(|| {
             let message = format!("{} has no complete backup in {folder}", self.object);
             Failure::new(Kind::NotFound, message)
                 .hint(format!("`backup list {}` shows its files", self.object))

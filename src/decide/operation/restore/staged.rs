@@ -67,6 +67,8 @@ pub struct StagedRestore {
     next: Option<RestoreStep>,
     /// The last step of the restore that was begun.
     begun: Option<RestoreStep>,
+    /// The last step was begun before, and may have dropped the scratch databases.
+    pub repeats_finish: bool,
     /// Why the restore reverts itself.
     rejection: Option<String>,
     remarks: Vec<String>,
@@ -93,6 +95,7 @@ impl StagedRestore {
             job,
             next: Some(RestoreStep::Stage),
             begun: None,
+            repeats_finish: false,
             rejection: None,
             remarks: Vec::new(),
         }
@@ -288,6 +291,7 @@ impl Procedure for StagedRestore {
         if let Action::Restore { step, .. } = step.act
             && step <= RestoreStep::Finish
         {
+            self.repeats_finish = self.begun == Some(RestoreStep::Finish);
             self.begun = self.begun.max(Some(step));
         }
     }
