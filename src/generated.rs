@@ -43,7 +43,8 @@ fn exit_codes() {
          If several of 3, 4 and 8 apply, the first of 3, 8, 4 counts. Facts that the verdict does not require (nodes, PVCs, events, \
          Services) never change the code: they are shown as `?`, and the last line names the missing permissions.\n\n\
          With `-o json` or `-o yaml` there is exactly one document on stdout for every code but 2; with `-o jsonl` it is the last \
-         line. If the reader closes the pipe early, the code stays the same.\n\n\
+         line. If the reader closes the pipe early, the code stays the same; only `sql --write` exits with 1 \
+         if it has not run all statements.\n\n\
          `status --watch` exits with the code of the last verdict when you press `q`, and with 130 after Ctrl-C. Instead of 0 it is \
          4 while the API server does not respond, and if the two checks of `--settled` differ.\n\n\
          On Windows, kubectl may turn every code but 0 into 1. `kubectl-mariadb`, called directly, returns the real one.\n",

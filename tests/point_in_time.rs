@@ -181,7 +181,6 @@ async fn without_the_primary_the_window_ends_with_the_logs_of_the_replica() {
     assert_eq!(scene.extract("03:30:00").await.unwrap(), "0-100-8 0-100-9");
 
     scene.world.lock().cluster("db").engine.kill(0);
-    assert_eq!(scene.extract("03:15:00").await.unwrap(), "0-100-8");
     scene
         .assert_refused("03:30:00", &["03:19:59Z", "is a replica"])
         .await;

@@ -173,14 +173,15 @@ async fn a_restore_that_dies_after_any_change_is_resumed_or_aborted() {
 async fn a_primary_that_lacks_the_swap_gets_it_before_the_restore_ends() {
     let scene = Scene::new();
     let world = scene.world.clone();
-    let has_failed_over = AtomicBool::new(false);
+    let has_failed_over = Arc::new(AtomicBool::new(false));
+    let once = Arc::clone(&has_failed_over);
     let server = Server::start(move |request| {
         let begun = world
             .lock()
             .config_maps
             .kept("kubectl-mariadb.db", "current")["memo"]["staging"]["begun"]
             .clone();
-        if begun == "finish" && !has_failed_over.swap(true, Ordering::SeqCst) {
+        if begun == "finish" && !once.swap(true, Ordering::SeqCst) {
             let mut world = world.lock();
             let databases = &mut world.cluster("db").databases;
             databases.scratch = Scratch::default();
@@ -191,6 +192,7 @@ async fn a_primary_that_lacks_the_swap_gets_it_before_the_restore_ends() {
 
     let run = scene.restore(&server.await, "dump", "before").await;
 
+    assert!(has_failed_over.load(Ordering::SeqCst));
     assert_eq!(run.exit, 0, "{}", run.stderr);
     assert_eq!(scene.rows(), "older rows");
 }
