@@ -39,7 +39,12 @@ async fn a_schedule_is_created_changed_shown_and_removed() {
     }
 
     let weekly = "backup schedule db --cron @weekly --to pvc/nightly --keep 8w --logs-cron none -y";
-    run(&server, weekly, 0).await;
+    world.lock().schedules.suspend_cron_job("db-backup");
+    let plan = run(&server, weekly, 0).await.stderr;
+    assert!(
+        plan.contains("cronjob/db-backup is suspended now"),
+        "{plan}"
+    );
     let [changed] = &cron_jobs()[..] else {
         panic!("{:?}", cron_jobs());
     };

@@ -399,6 +399,11 @@ const COMMANDS: &[Command] = &[
         replicating,
     ),
     Command::new(
+        "backup prune pvc/NAME",
+        &["backup", "prune", "pvc/backups", "--keep=1", "--yes"],
+        replicating,
+    ),
+    Command::new(
         "backup verify FILE --level start",
         &["backup", "verify", FILE, "--level", "start"],
         replicating,
@@ -489,6 +494,25 @@ const NEEDS_NOTHING: [&str; 2] = ["version", "completion"];
 /// More than a reader should have, for the little that it gives: every Secret (a user who names one grants that one), every
 /// Deployment of every namespace.
 const NOT_GRANTED: [&str; 2] = ["secrets", "deployments"];
+
+/// The permissions on the backup objects of mariadb-operator. The simulated cluster does not run
+/// these objects, so the trial `backup_schedule::by_the_operator` checks this list.
+fn operator_backup_permissions() -> BTreeSet<Permission> {
+    let resources = [
+        ("backups", ["get", "create", "patch", "delete"]),
+        ("physicalbackups", ["get", "create", "patch", "delete"]),
+        ("restores", ["get", "list", "create", "delete"]),
+    ];
+    let on_resource = |(resource, verbs): (&'static str, [&'static str; 4])| {
+        verbs.map(|verb| Permission {
+            group: "k8s.mariadb.com".to_owned(),
+            resource: resource.to_owned(),
+            verb,
+            namespaced: true,
+        })
+    };
+    resources.into_iter().flat_map(on_resource).collect()
+}
 
 /// Runs a command with `denied` refused; returns its exit code and the permissions that its requests need.
 async fn permissions_of(
@@ -589,7 +613,7 @@ async fn the_page_has_the_measured_permissions() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/rbac.md");
     let before = std::fs::read_to_string(&path).unwrap_or_default();
     let mut page = String::from(HEAD);
-    let mut all = BTreeSet::new();
+    let mut all = operator_backup_permissions();
     // Two or three of them wait for second checks.
     let mut tables = stream::iter(COMMANDS)
         .map(async |command| (command, table(command, &before).await))
@@ -761,6 +785,9 @@ const MIDDLE: &str = "
 `explain`, `completion` of commands and flags, and `version --client` send no request.
 
 `status --watch` requires the same as `wait`, `--settled` the same as `status`. Without the verb `watch` they list every ten seconds.
+
+With mariadb-operator, `backup create --to backup/NAME` and `backup schedule` get, create, patch and delete its `backups` and
+`physicalbackups`, and `restore --method operator` gets, lists, creates and deletes `restores`. The roles below grant that.
 
 Who may exec into a database pod can do anything in it: grant that only to those who are on call. Passwords stay in the container. A
 command reads a Secret only if `--password-from` names it, or the bucket of a `backup/NAME` that is read. The roles below leave Secrets out: grant `get` on this one Secret

@@ -15,6 +15,7 @@ use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Schedu
 use crate::cli::write::DryRun;
 use crate::commands::cluster::changed_target;
 use crate::decide::helper::Template;
+use crate::decide::schedules::object_reference;
 use crate::decide::schedules::{
     BucketAccess, NewClaim, ObjectChange, ScheduleError, ScheduleManifests, ScheduleName,
     SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests, operator_manifests,
@@ -179,8 +180,13 @@ async fn plan_schedule(
         });
     };
 
-    let wanted = wanted_manifests(objects, snapshot, &request, scheduler).await?;
+    let mut wanted = wanted_manifests(objects, snapshot, &request, scheduler).await?;
     let mut changes = plan_changes(name, target, &existing, &wanted.objects)?;
+    for change in changes.iter().filter(|change| change.resumes()) {
+        let object = object_reference(change.object());
+        let note = format!("{object} is suspended now, and runs again after this change");
+        wanted.notes.push(note);
+    }
 
     let mut claim = None;
     if let ScheduleStorage::Claim { name, .. } = &request.storage {

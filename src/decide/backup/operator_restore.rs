@@ -28,7 +28,7 @@ pub enum OperatorRestoreError {
     UnsupportedRequest,
     #[error("mariadb-operator selects a file by the time in its name, and {0} has none")]
     NoTimeInName(String),
-    #[error("{0} is still running")]
+    #[error("{0} has not ended")]
     Running(String),
     #[error("the operation `{goal}` on {cluster} is not finished")]
     Unfinished { cluster: String, goal: String },
@@ -246,7 +246,14 @@ pub fn restore_runs(cluster: &str, restores: &[Value], jobs: &[Value]) -> Vec<Re
 /// # Errors
 /// Two restores would write at once.
 pub fn superseded_runs(runs: &[RestoreRun]) -> Result<Vec<&RestoreRun>, OperatorRestoreError> {
-    match runs.iter().find(|run| run.state == RestoreState::Running) {
+    let will_write = |run: &&RestoreRun| match run.state {
+        RestoreState::Running => true,
+        // The operator may create its Job at any time. An own object is deleted first.
+        RestoreState::Waiting(_) => !run.is_own,
+        RestoreState::Succeeded | RestoreState::Failed(_) => false,
+    };
+
+    match runs.iter().find(will_write) {
         Some(run) => Err(OperatorRestoreError::Running(format!(
             "restore/{}",
             run.name
@@ -309,6 +316,9 @@ mod tests {
         assert_eq!(superseded_runs(&failed), Ok(Vec::new()), "it is the user's");
         assert!(superseded_runs(&runs("db", json!([]))).is_err());
         assert_eq!(runs("other", json!([])), []);
+
+        let without_job = restore_runs("db", std::slice::from_ref(&restore), &[]);
+        assert!(superseded_runs(&without_job).is_err());
     }
 
     #[test]

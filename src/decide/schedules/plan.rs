@@ -73,6 +73,16 @@ impl ObjectChange {
         }
     }
 
+    /// Whether the object is suspended now, and runs again after this change.
+    #[must_use]
+    pub fn resumes(&self) -> bool {
+        let (Self::Update { existing, .. } | Self::Replace { existing, .. }) = self else {
+            return false;
+        };
+        let spec = &existing["spec"];
+        spec["suspend"] == true || spec["schedule"]["suspend"] == true
+    }
+
     #[must_use]
     pub const fn verb(&self) -> &'static str {
         match self {

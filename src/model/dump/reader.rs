@@ -30,6 +30,15 @@ const ANSI_MODES: [&str; 7] = [
     "POSTGRESQL",
 ];
 
+/// The quoting that a comma-separated list of SQL modes turns on.
+fn quoting_of_modes(modes: &str) -> Quoting {
+    let contains = |mode: &str| modes.split(',').any(|it| it.eq_ignore_ascii_case(mode));
+    Quoting {
+        ansi_quotes: ANSI_MODES.into_iter().any(contains),
+        no_backslash_escapes: contains("NO_BACKSLASH_ESCAPES"),
+    }
+}
+
 /// Opens the file that a `source` command names.
 pub type OpenSource = Box<dyn Fn(&str) -> Result<Chunks, DumpError> + Send>;
 
@@ -157,7 +166,8 @@ impl DumpReader {
         };
     }
 
-    /// Reads on after output of mariadb-dump that lacks its end; [`Self::is_cut`] tells of it.
+    /// Accepts output of mariadb-dump that lacks its end, unless it stops within a statement.
+    /// [`Self::is_cut`] reports the missing end.
     #[must_use]
     pub const fn accepting_cut(mut self) -> Self {
         self.accepts_cut = true;
@@ -188,6 +198,10 @@ impl DumpReader {
                 Some((_, Entry::Sandbox)) => self.open_source = None,
                 Some((_, Entry::Comment(line))) => self.note_comment(&line)?,
                 Some((at, Entry::Source(name))) => self.follow_source(at, name)?,
+                // What is left of a cut statement may be valid, and mean something else.
+                Some((_, Entry::Statement(_))) if file.lacks_delimiter && self.awaits_end => {
+                    return Err(DumpError::Cut);
+                }
                 Some((location, Entry::Statement(text))) => {
                     let mut meaning = classify(&text, self.quoting);
                     if self.folds_names {
@@ -273,21 +287,35 @@ impl DumpReader {
     /// The quoting of a mode that is made of texts, saved modes and the current one.
     fn evaluate_mode(&self, statement: &Statement, assignment: &Assignment) -> Quoting {
         let mut result = Quoting::default();
+        // For each open parenthesis: the index of the current argument, if it belongs to REPLACE.
+        let mut calls: Vec<Option<u32>> = Vec::new();
+        let mut follows_replace = false;
+
         for token in assignment.value(statement) {
             let word = token.unquoted().to_lowercase();
+            let is_text = token.kind == TokenKind::Text;
+            match (word.as_str(), calls.last_mut()) {
+                _ if is_text => {}
+                ("(", _) => calls.push(follows_replace.then_some(0)),
+                (")", _) => drop(calls.pop()),
+                (",", Some(Some(argument))) => *argument += 1,
+                _ => {}
+            }
+            follows_replace = token.is("replace");
+
             let quoting = match self.saved_quoting.get(&word) {
-                Some(saved) if token.kind != TokenKind::Text => *saved,
+                Some(saved) if !is_text => *saved,
                 _ if token.is("sql_mode") => self.quoting,
-                _ => {
-                    let has = |mode: &str| word.split(',').any(|it| it.eq_ignore_ascii_case(mode));
-                    Quoting {
-                        ansi_quotes: ANSI_MODES.into_iter().any(has),
-                        no_backslash_escapes: has("NO_BACKSLASH_ESCAPES"),
-                    }
-                }
+                _ => quoting_of_modes(&word),
             };
-            result.ansi_quotes |= quoting.ansi_quotes;
-            result.no_backslash_escapes |= quoting.no_backslash_escapes;
+            let is_removed = calls.last() == Some(&Some(1));
+            if is_removed {
+                result.ansi_quotes &= !quoting.ansi_quotes;
+                result.no_backslash_escapes &= !quoting.no_backslash_escapes;
+            } else {
+                result.ansi_quotes |= quoting.ansi_quotes;
+                result.no_backslash_escapes |= quoting.no_backslash_escapes;
+            }
         }
         result
     }

@@ -35,6 +35,8 @@ pub(super) struct Splitter {
     pub(super) max_statement: usize,
     /// The last statement has ended with `\G`.
     pub(super) was_vertical: bool,
+    /// The file has ended in a statement, before its delimiter.
+    pub(super) lacks_delimiter: bool,
 }
 
 impl Splitter {
@@ -48,6 +50,7 @@ impl Splitter {
             has_crlf: false,
             max_statement: MAX_STATEMENT,
             was_vertical: false,
+            lacks_delimiter: false,
         }
     }
 
@@ -161,7 +164,8 @@ impl Splitter {
         let mut text = self.take(length);
         self.was_vertical = self.rest().starts_with(br"\G");
         self.consume(delimiter_length);
-        if delimiter_length == 0 {
+        self.lacks_delimiter = delimiter_length == 0;
+        if self.lacks_delimiter {
             // It may end with a comment.
             text.push(b'\n');
         }

@@ -55,6 +55,36 @@ fn statements_end_where_the_client_ends_them() {
 }
 
 #[test]
+fn replace_removes_an_sql_mode() {
+    let remove = "SET sql_mode=(SELECT REPLACE(@@sql_mode, 'NO_BACKSLASH_ESCAPES', ''))";
+    for before in ["DO 1", "SET sql_mode='NO_BACKSLASH_ESCAPES'"] {
+        let file = format!(r"{before};{remove};DO '\';';");
+        assert_eq!(texts(&file), [before, remove, r"DO '\';'"]);
+    }
+
+    let exchange = "SET sql_mode=REPLACE(@@sql_mode, 'ANSI', 'NO_BACKSLASH_ESCAPES')";
+    assert_eq!(
+        texts(&format!(r"{exchange};DO '\';")),
+        [exchange, r"DO '\'"]
+    );
+}
+
+#[test]
+fn a_part_of_a_dump_is_accepted_only_if_its_last_statement_is_whole() {
+    let first_error = |end: &str| {
+        let file = format!("-- MariaDB dump 10.19\nDO 1;\n{end}");
+        let mut reader = DumpReader::of_text(file).accepting_cut();
+        reader.find_map(Result::err)
+    };
+
+    assert_eq!(first_error("INSERT INTO t VALUES (1),(2);\n"), None);
+    assert_eq!(
+        first_error("INSERT INTO t VALUES (1)"),
+        Some(DumpError::Cut)
+    );
+}
+
+#[test]
 fn only_a_crlf_file_loses_carriage_returns() {
     assert_eq!(texts("DO 'a\r\nb\rc';\r\n"), ["DO 'a\nb\rc'"]);
     assert_eq!(texts("DO 'a\r\nb';\n"), ["DO 'a\r\nb'"]);

@@ -31,6 +31,11 @@ impl Schedules {
         of_resource.map(|(_, object)| object.clone()).collect()
     }
 
+    pub fn suspend_cron_job(&mut self, name: &str) {
+        let key = ("cronjobs".to_owned(), name.to_owned());
+        self.objects.get_mut(&key).unwrap()["spec"]["suspend"] = json!(true);
+    }
+
     fn end_job(&mut self, job: &mut Value) {
         const NOW: &str = "2026-01-02T03:00:00Z";
         let end = if self.jobs_fail { "Failed" } else { "Complete" };

@@ -22,6 +22,8 @@ use super::{Checksum, FileWriter, Storage, StorageError, description_text, parse
 const SCRIPT: &str = include_str!("claim.sh");
 /// How many entries of a folder one exec lists: its output is limited.
 const PAGE_SIZE: &str = "500";
+/// The size of the descriptions on one page. An exec returns at most 1 MiB.
+const PAGE_BYTES: &str = "500000";
 /// The time limit for everything except reading or writing a whole backup.
 const BRIEF_LIMIT: Duration = Duration::from_secs(60);
 
@@ -129,6 +131,7 @@ impl Storage for Store<'_> {
                 ("under", folder),
                 ("skip", &skip),
                 ("page", PAGE_SIZE),
+                ("page_bytes", PAGE_BYTES),
             ];
             let printed = self.run(&settings, "list").await?;
             files.extend(
@@ -299,6 +302,33 @@ fn parse_entries(printed: &str) -> Vec<(Stored, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn large_descriptions_are_listed_on_several_pages() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, description_bytes) in [("a", 60), ("b", 30), ("c", 200), ("d", 10)] {
+            std::fs::write(folder.path().join(name), "").unwrap();
+            let description = folder.path().join(format!("{name}.json"));
+            std::fs::write(description, "x".repeat(description_bytes)).unwrap();
+        }
+
+        let mut pages = Vec::new();
+        let mut next_page = Some("0".to_owned());
+        while let Some(skip) = next_page {
+            let listed = std::process::Command::new("sh")
+                .args(["-c", concat!(include_str!("claim.sh"), "list")])
+                .env("folder", folder.path())
+                .envs([("skip", &*skip), ("page", "500"), ("page_bytes", "100")])
+                .output()
+                .unwrap();
+            let printed = String::from_utf8(listed.stdout).unwrap();
+            let entries = parse_entries(&printed).into_iter();
+            pages.push(entries.map(|(file, _)| file.name).collect::<String>());
+            next_page = value(&printed, "more").map(str::to_owned);
+        }
+        assert_eq!(pages, ["ab", "c", "d"]);
+    }
 
     #[test]
     fn every_file_of_a_volume_is_listed() {

@@ -66,18 +66,23 @@ delete_folder() {
 }
 
 # The file $file, or one page of the files in the folder $under: those after the first $skip entries.
+# A page has at most $page entries, and ends before its descriptions exceed $page_bytes.
 list() {
   cd "$folder" || fail "the volume cannot be read"
   if [ -n "$file" ]; then
     print_entry "$file"
   elif [ -d "./$under" ]; then
     { cd "./$under" && [ -r . ]; } || fail "the folder $under cannot be read"
-    index=0
+    index=0 bytes=0
     for name in *; do
       [ "$index" -lt $((skip + page)) ] || { echo "kubectl-mariadb: more $index"; break; }
       index=$((index + 1))
       case $name in *.json | *.json.part) continue ;; esac
-      [ "$index" -le "$skip" ] || print_entry "$name"
+      [ "$index" -gt "$skip" ] || continue
+      earlier=$bytes
+      [ ! -f "./$name.json" ] || bytes=$((bytes + $(stat -L -c %s "./$name.json")))
+      [ "$earlier" = 0 ] || [ "$bytes" -le "$page_bytes" ] || { echo "kubectl-mariadb: more $((index - 1))"; break; }
+      print_entry "$name"
     done
   fi
   echo "$done"

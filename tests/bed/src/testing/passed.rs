@@ -1,7 +1,7 @@
 //! Which trials have passed with which sources of the plugin, so that `cargo bed test --all` continues where it stopped.
 //!
-//! A whole run takes hours. The record is therefore a file of the repository, and another clone or machine continues it. It outlasts
-//! changes of the sources: runs with a time limit would otherwise start from the top after each, and never reach the last trials.
+//! A whole run takes hours. The record is kept with the state of the bed, and outlasts changes of the sources: runs with a time limit
+//! would otherwise start from the top after each change, and never reach the last trials.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -12,8 +12,8 @@ use anyhow::{Context, Result};
 
 use crate::cache::digest;
 
-/// Relative to the top of the repository.
-const RECORD: &str = "tests/bed/passed.tsv";
+/// Relative to the state folder of the bed.
+const RECORD: &str = "passed.tsv";
 const HEADING: &str = "# Written by `cargo bed test --all`: a digest of the sources, and a trial that passed with them. The latest is last.";
 
 /// The latest result of a trial. What sorts first runs first.
@@ -37,12 +37,12 @@ pub struct Passed {
 type Line = (String, String);
 
 impl Passed {
-    /// The record of the repository `top`. The sources are `src/` and `Cargo.lock`. The trials are not part of them, or correcting one
+    /// The record in the folder `state`, for the repository `top`. The sources are `src/` and `Cargo.lock`. The trials are not part of them, or correcting one
     /// would outdate the results of all others.
     ///
     /// # Errors
     /// The sources cannot be read.
-    pub fn open(top: &Path) -> Result<Self> {
+    pub fn open(state: &Path, top: &Path) -> Result<Self> {
         let mut files = BTreeSet::from([PathBuf::from("Cargo.lock")]);
         find(top, Path::new("src"), &mut files).context("the sources cannot be listed")?;
         let mut sources = Vec::new();
@@ -52,7 +52,7 @@ impl Passed {
             sources.extend([file.into_os_string().into_encoded_bytes(), content]);
         }
         Ok(Self {
-            path: top.join(RECORD),
+            path: state.join(RECORD),
             sources: digest(sources),
         })
     }
@@ -98,7 +98,7 @@ impl Passed {
         self.change(Vec::clear).map(drop)
     }
 
-    /// Under a lock: runs on several beds share the record.
+    /// Rewrites the record under a lock, because trials end at the same time.
     fn change(&self, change: impl FnOnce(&mut Vec<Line>)) -> Result<Vec<Line>> {
         let file = File::options()
             .read(true)
@@ -161,7 +161,7 @@ mod tests {
     }
 
     fn standings(top: &Path) -> Vec<(String, Standing)> {
-        Passed::open(top)
+        Passed::open(top, top)
             .unwrap()
             .standings()
             .unwrap()
@@ -170,9 +170,9 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_result_of_a_trial_counts_also_in_another_clone() {
-        let (first, second) = (repository(), repository());
-        let passed = Passed::open(first.path()).unwrap();
+    fn the_latest_result_of_a_trial_counts() {
+        let top = repository();
+        let passed = Passed::open(top.path(), top.path()).unwrap();
         for (trial, result) in [
             ("c", true),
             ("a long name", true),
@@ -182,16 +182,15 @@ mod tests {
         ] {
             passed.set(trial, result).unwrap();
         }
-        fs::copy(first.path().join(RECORD), second.path().join(RECORD)).unwrap();
         assert_eq!(
-            standings(second.path()),
+            standings(top.path()),
             [
                 ("b".into(), Standing::Present),
                 ("c".into(), Standing::Present)
             ]
         );
         passed.clear().unwrap();
-        assert!(standings(first.path()).is_empty());
+        assert!(standings(top.path()).is_empty());
     }
 
     #[test]
@@ -204,7 +203,10 @@ mod tests {
             ("Cargo.lock", earlier),
         ] {
             let top = repository();
-            Passed::open(top.path()).unwrap().set("a", true).unwrap();
+            Passed::open(top.path(), top.path())
+                .unwrap()
+                .set("a", true)
+                .unwrap();
             fs::write(top.path().join(file), "changed").unwrap();
             assert_eq!(standings(top.path()), [("a".into(), standing)], "{file}");
         }
@@ -216,7 +218,7 @@ mod tests {
         let mut order = String::new();
         for change in 0..7 {
             fs::write(top.path().join("src/main.rs"), change.to_string()).unwrap();
-            let passed = Passed::open(top.path()).unwrap();
+            let passed = Passed::open(top.path(), top.path()).unwrap();
             let standings = passed.standings().unwrap();
             let next = ["c", "a", "b"]
                 .into_iter()

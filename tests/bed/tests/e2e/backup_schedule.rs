@@ -8,13 +8,15 @@ use bed::testing::shape::Kind;
 use serde_json::Value;
 
 use crate::backup::writing;
-use crate::operations::{done, says, told};
+use crate::operations::{says, told};
+use crate::permissions::by_the_page;
 use crate::stage::{SOON, Stage};
 
 const CLAIM: &str = "pvc/scheduled";
 
+/// Runs a command with only the roles of `docs/rbac.md`.
 fn run(stage: &Stage, line: &str) -> Result<Ended> {
-    done(stage, &line.split(' ').collect::<Vec<_>>(), 0)
+    by_the_page(stage, &line.split(' ').collect::<Vec<_>>())
 }
 
 /// The names of the backups on the PVC, the newest first.
@@ -54,6 +56,9 @@ pub fn by_cron_job(stage: &Stage) -> Result<()> {
         stage,
         &format!("backup verify {CLAIM}/{} --level start", second[0]),
     )?;
+
+    run(stage, &format!("backup prune {CLAIM} --keep 1 -y"))?;
+    ensure!(list_backups(stage)? == second, "the only backup stays");
 
     cluster.wait_healthy(3 * SOON)?;
     wait_until("status shows the backup", SOON, || {

@@ -11,7 +11,7 @@ use bed::testing::run::{Ended, wait_until};
 use bed::testing::shape::{DATABASE, Kind};
 
 use crate::backup::writing;
-use crate::operations::{done, says, told};
+use crate::operations::{begin, done, kill_at, says, signal, told};
 use crate::restore::writable;
 use crate::stage::{SOON, Stage};
 use crate::upgrade::PATIENT;
@@ -310,4 +310,55 @@ pub fn under_writers(stage: &Stage) -> Result<()> {
         took: None,
         acknowledged: Some(rows),
     })
+}
+
+/// Ctrl-C while a dump is staged, and a kill after the swap. Each is aborted without the dump and
+/// without the files of the first command, as from another machine.
+pub fn interrupted(stage: &Stage) -> Result<()> {
+    let primary = writable(stage)?;
+    reset(stage)?;
+    let before = contents(stage, primary)?;
+
+    let first_machine = stage.folder.join("first");
+    let (dump, saved) = (first_machine.join("dump"), first_machine.join("saved"));
+    let begin_restore = |seconds: u32| {
+        fs::create_dir_all(&first_machine)?;
+        let statements = format!(
+            "USE shop;\nDROP TABLE queue;\nCREATE TABLE queue (slow INT PRIMARY KEY);\n\
+             INSERT INTO queue VALUES (SLEEP({seconds}));\n"
+        );
+        fs::write(&dump, statements)?;
+        let from = format!("--from={}", dump.display());
+        let save_to = format!("--save-to={}", saved.display());
+        begin(stage, &["restore", "db", &from, &save_to, "--yes", PATIENT])
+    };
+    let has_row = |query: &str| {
+        ensure!(!stage.cluster.sql(primary, query)?.is_empty(), "no row");
+        Ok(())
+    };
+    let abort_elsewhere = |after: &str| {
+        fs::remove_dir_all(&first_machine)?;
+        done(stage, &["operation", "abort", "db", "--yes", PATIENT], 0)?;
+        ensure_every_server_has(stage, &before, after)
+    };
+
+    let mut plugin = begin_restore(600)?;
+    wait_until("the dump is being staged", SOON, || {
+        has_row("SELECT ID FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'")
+    })?;
+    signal(&plugin, "INT")?;
+    let status = plugin.wait()?;
+    ensure!(status.code() == Some(130), "{status}");
+    abort_elsewhere("Ctrl-C")?;
+
+    kill_at(begin_restore(0)?, "the tables are swapped", || {
+        has_row("SHOW COLUMNS FROM shop.queue LIKE 'slow'")
+    })?;
+    abort_elsewhere("a kill")?;
+
+    drop_databases(stage)?;
+    stage.said(
+        "a restore is interrupted before and after its swap",
+        "`operation abort` needed no local file, and every server was as before",
+    )
 }

@@ -98,16 +98,17 @@ fn run() -> Result<ExitCode> {
     }
     // Groups that need the bed to themselves come last among equals, so that fewer groups wait for them.
     catalogue.sort_by_key(|group| group.alone);
+    let bed = Bed::open(&std::env::var("BED").unwrap_or_else(|_| "bed".to_owned()))?;
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let passed = options
         .all
-        .then(|| Passed::open(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")))
+        .then(|| Passed::open(bed.layout().root(), &repository))
         .transpose()?;
     let catalogue = match &passed {
         // With a filter, trials run again even if they have passed.
         Some(passed) if options.filters.is_empty() => not_passed(catalogue, passed, options.fresh)?,
         _ => catalogue,
     };
-    let bed = Bed::open(&std::env::var("BED").unwrap_or_else(|_| "bed".to_owned()))?;
     if catalogue
         .iter()
         .any(|group| group.shape.source == Source::Operator)

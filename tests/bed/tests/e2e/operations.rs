@@ -296,7 +296,7 @@ fn holds(stage: &Stage, is_so: impl Fn(&Value, &[String]) -> bool) -> Result<()>
     Ok(())
 }
 
-fn signal(child: &Child, name: &str) -> Result<()> {
+pub fn signal(child: &Child, name: &str) -> Result<()> {
     // nsenter has become the plugin itself.
     let status = std::process::Command::new("kill")
         .arg(format!("-{name}"))

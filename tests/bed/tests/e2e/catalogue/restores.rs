@@ -6,8 +6,9 @@ use super::{Body, KEEPS, group};
 use crate::dumps;
 use crate::groups::Group;
 
-const TRIALS: [(&str, Body); 4] = [
+const TRIALS: [(&str, Body); 5] = [
     ("rejected", dumps::rejected),
+    ("interrupted", dumps::interrupted),
     ("parts_of_a_backup", dumps::parts_of_a_backup),
     ("as_the_client_loads_them", dumps::as_the_client_loads_them),
     ("under_writers", dumps::under_writers),
@@ -23,7 +24,7 @@ pub(super) fn groups() -> Vec<Group> {
         ("managed", Shape::operator(Kind::Replication, V11_8)),
     ];
     let of_shape = |(kind, shape): (&str, Shape)| {
-        let names = TRIALS.map(|(name, _)| format!("dumps::{kind}::{name}"));
+        let names = TRIALS.map(|(name, _)| format!("dumps::{name}::{kind}"));
         let trials = names
             .iter()
             .zip(TRIALS)
