@@ -57,6 +57,17 @@ impl Session {
             .ok_or_else(|| unreadable(query))
     }
 
+    /// Ends the sessions whose ids `query` returns.
+    pub(super) async fn kill_sessions(&mut self, query: &str) -> Result<(), Denied> {
+        for id in self.column(query).await? {
+            // An error of the server means that the session has ended meanwhile.
+            if let Err(lost @ Denied::Lost(_)) = self.execute(&format!("KILL {id}")).await {
+                return Err(lost);
+            }
+        }
+        Ok(())
+    }
+
     /// The tables and sequences of a database; none if it does not exist.
     pub(super) async fn tables(&mut self, database: &str) -> Result<Vec<String>, Denied> {
         let query = format!(

@@ -184,6 +184,15 @@ impl Restorer<'_> {
     /// The control database is dropped last: its marker tells whether the others may be dropped.
     pub(super) async fn drop_scratch_databases(&self, session: &mut Session) -> Result<(), Denied> {
         let scope = &self.job.scope;
+
+        // The last statement of an interrupted load runs on, and keeps its table locked.
+        let prefix = literal(&scope.control);
+        let loaders = format!(
+            "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
+             AND USER <> 'system user' AND (LOCATE({prefix}, DB) = 1 OR LOCATE({prefix}, INFO))"
+        );
+        session.kill_sessions(&loaders).await?;
+
         let own = scope
             .databases
             .iter()

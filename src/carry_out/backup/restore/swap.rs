@@ -193,13 +193,7 @@ impl Restorer<'_> {
             target_list(&self.job.scope),
             BLOCKER_PATIENCE.as_secs()
         );
-        for id in session.column(&query).await? {
-            // It may have ended meanwhile.
-            if let Err(lost @ Denied::Lost(_)) = session.execute(&format!("KILL {id}")).await {
-                return Err(lost);
-            }
-        }
-        Ok(())
+        session.kill_sessions(&query).await
     }
 
     /// Creates the triggers and views again that were dropped for a rename that did not happen.
