@@ -182,6 +182,8 @@ pub fn parts_of_a_backup(stage: &Stage) -> Result<()> {
 
     let ended = restore(stage, &backup, &["-D", "shop", "--into", "copy"], 0)?;
     ensure!(ended.stderr.contains("app@%"), "{}", told(&ended));
+    // A replica grants a new routine to its definer, and DROP DATABASE would leave that grant.
+    cluster.sql(primary, "DROP PROCEDURE copy.order_count")?;
     let copied = cluster.sql(
         primary,
         "GRANT SELECT ON copy.* TO app; INSERT INTO copy.queue (note) VALUES ('x'); SELECT COUNT(*) FROM copy.big_orders; DROP DATABASE copy",
